@@ -1,5 +1,0 @@
-//go:build !unix
-
-package transport
-
-func openFiles() uint64 { return 0 }
