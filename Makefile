@@ -2,7 +2,7 @@
 .DEFAULT_GOAL := help
 TOOL := go tool -modfile=tools/go.mod
 
-.PHONY: help build test race e2e lint generate docs tidy demo ci
+.PHONY: help build test race e2e lint generate docs tidy demo ci release
 
 help: ## list the shortcuts
 	@grep -E '^[a-z0-9]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -17,7 +17,7 @@ test: ## run the tests
 	go test ./...
 
 race: ## run the tests of packages with goroutines under the race detector
-	go test -race ./shard/... ./cluster/... ./server ./transport/... ./client ./fsm
+	STEPS=race .ci/run
 
 e2e: ## run the end-to-end tests, about half an hour
 	go test -tags e2e -count=1 -timeout 2h ./test/e2e/ -v
@@ -41,3 +41,6 @@ tidy: ## tidy both modules
 
 ci: ## run every check that a change must pass
 	.ci/run
+
+release: ## build archives and checksums for Linux, macOS and Windows into dist/
+	.ci/release
