@@ -112,7 +112,7 @@ the transitions of A that B does not show. --explain none omits all of that; aut
 for very large systems.
 
 The exit status is 0 when the systems are equivalent, 1 when they are not, 2 for a wrong
-command line, and 3 when a file cannot be read or the answer is not found within the limits.`,
+command line, and 3 when a file cannot be read or the result is not found within the limits.`,
 		Example: "  spex diff order.yaml order.spex\n  spex diff -e weak old.aut new.aut --formula mcf",
 		Args:    cli.ExactArgs("A", "B"),
 	}

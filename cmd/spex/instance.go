@@ -66,7 +66,7 @@ policy rejects forbidden steps, and accepts allowed steps that were never seen b
 	cmd.Flags().StringVar(&state, "state", "", "state to begin in (default: the initial state of the specification)")
 	cmd.Flags().StringArrayVar(&meta, "meta", nil, "`key=value` kept with the instance, repeatable")
 	cmd.Flags().Uint64Var(&version, "spec-version", 0, "version of the specification (default: the newest)")
-	cmd.Flags().StringVar(&requestID, "request-id", "", "request id: a call that is repeated with the same one has no further effect (default: a new one)")
+	cmd.Flags().StringVar(&requestID, "request-id", "", "request id, which makes the call idempotent: a retry with the same one has no further effect (default: a new one)")
 	return cmd
 }
 
@@ -114,7 +114,7 @@ policy rejects forbidden steps, and accepts allowed steps that were never seen b
 	}
 	cmd.Flags().StringArrayVar(&after, "after", nil, "`request-id` of a step that this one follows from, repeatable")
 	cmd.Flags().Uint64Var(&expected, "expected-seq", 0, "sequence number that the step must get (default: any)")
-	cmd.Flags().StringVar(&requestID, "request-id", "", "request id: a call that is repeated with the same one has no further effect (default: a new one)")
+	cmd.Flags().StringVar(&requestID, "request-id", "", "request id, which makes the call idempotent: a retry with the same one has no further effect (default: a new one)")
 	return cmd
 }
 

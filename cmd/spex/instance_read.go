@@ -27,8 +27,8 @@ func newInstanceGetCommand(a *cli.App) *cobra.Command {
 With --history N the command shows only the last N steps, newest first, and how to
 read the steps before them.
 
-The answer reflects every write that was acknowledged before. With --stale any
-replica answers from its own state, even if its shard has no leader.`,
+The response reflects every write that was acknowledged before. With --stale any
+replica responds from its own state, even if its shard has no leader.`,
 		Args: cli.ExactArgs("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if newest < 0 || newest > client.MaxPage {
@@ -54,7 +54,7 @@ replica answers from its own state, even if its shard has no leader.`,
 	}
 	cmd.Flags().IntVar(&newest, "history", 0, "show the last `N` steps, newest first (default: all, oldest first)")
 	cmd.Flags().StringVar(&page, "page", "", "with --history: continue where the previous page ended")
-	cmd.Flags().BoolVar(&stale, "stale", false, "accept the answer of any replica, which may lag behind")
+	cmd.Flags().BoolVar(&stale, "stale", false, "accept the response of any replica, which may lag behind")
 	return cmd
 }
 

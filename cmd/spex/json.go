@@ -2,9 +2,9 @@ package main
 
 import "time"
 
-// This file defines the JSON of the command line. docs/json.md describes it for users, and a test
-// compares the two. Every field is always present: unknown values are null, lists are never null,
-// times are RFC 3339 in UTC.
+// This file defines the JSON of the command line. TestJSONReference generates docs/json.md from these
+// structs: the comment after a field is its meaning there. Unknown values are null, lists are never
+// null, times are RFC 3339 in UTC.
 
 // jsonTime is a point in time: RFC 3339 with up to nine decimals, in UTC; null when there is none.
 type jsonTime time.Time
@@ -40,29 +40,29 @@ type transitionJSON struct {
 // judgementJSON has the reasons behind the verdict about a step.
 type judgementJSON struct {
 	Verdict            string  `json:"verdict"`
-	Reason             string  `json:"reason"`
+	Reason             string  `json:"reason"` // a stable code, such as `ACTION_NOT_IN_SPEC`
 	Explanation        string  `json:"explanation"`
-	WithPending        *string `json:"with_pending"`
-	BaselineEquivalent bool    `json:"baseline_equivalent"`
+	WithPending        *string `json:"with_pending"`        // the verdict if the unreviewed deviations join the model too; null without any
+	BaselineEquivalent bool    `json:"baseline_equivalent"` // the model without the step was equivalent to its specification
 	SpecVersion        uint64  `json:"spec_version"`
 	ModelVersion       uint64  `json:"model_version"`
 	PendingVersion     uint64  `json:"pending_version"`
-	Rule               string  `json:"rule"`
-	Grade              *string `json:"grade"`
+	Rule               string  `json:"rule"`  // the argument that decided the verdict, such as `E2` or `L`; all are exact
+	Grade              *string `json:"grade"` // the grade of the model with the step; null unless it has one initialisation
 }
 
 // stepResultJSON is the answer of instance init and instance transition.
 type stepResultJSON struct {
 	Namespace   string         `json:"namespace"`
-	ID          string         `json:"id"`
+	ID          string         `json:"id"` // the identifier of the instance
 	Incarnation uint64         `json:"incarnation"`
 	Seq         uint64         `json:"seq"`
 	FromState   string         `json:"from_state"`
 	Action      string         `json:"action"`
-	State       string         `json:"state"`
+	State       string         `json:"state"` // the state after the step
 	Verdict     string         `json:"verdict"`
 	Judgement   *judgementJSON `json:"judgement"`
-	Rejected    bool           `json:"rejected"`
+	Rejected    bool           `json:"rejected"` // the error policy rejects the step; it is stored, and the exit status is 1
 	Duplicate   bool           `json:"duplicate"`
 	OffModel    bool           `json:"off_model"`
 	// RunViolation is null unless the steps of the instance prove a violation of the specification. The
@@ -72,210 +72,197 @@ type stepResultJSON struct {
 	SpecVersion  uint64            `json:"spec_version"`
 	ModelVersion uint64            `json:"model_version"`
 	Shard        uint32            `json:"shard"`
-	Index        uint64            `json:"index"`
+	Index        uint64            `json:"index"` // the position of the step in the log of the shard
 	// Allowed is set for a step that the specification allows and the model had not seen.
-	Allowed bool `json:"allowed"`
-	// Held is null unless the step waits for other steps, and has no seq yet.
-	Held *heldStepJSON `json:"held"`
+	Allowed bool          `json:"allowed"`
+	Held    *heldStepJSON `json:"held"` // null unless the step waits for others, and has no `seq` yet
 }
 
 // heldStepJSON is a step that is stored and waits for the steps that it follows from.
 type heldStepJSON struct {
-	RequestID string `json:"request_id"`
-	Action    string `json:"action"`
-	// State is empty when the specification determines the new state.
-	State     string   `json:"state"`
-	WaitsFor  []string `json:"waits_for"`
-	Time      jsonTime `json:"time"`
+	RequestID string   `json:"request_id"` // the request id of the step
+	Action    string   `json:"action"`
+	State     string   `json:"state"`     // the state after it; empty if the specification determines it
+	WaitsFor  []string `json:"waits_for"` // the missing request ids that it follows from
+	Time      jsonTime `json:"time"`      // since when it waits
 	EventTime jsonTime `json:"event_time"`
-	// Until is when the step stops waiting.
-	Until jsonTime `json:"until"`
+	Until     jsonTime `json:"until"` // when it is applied without them
 }
 
 // instanceJSON is one instance, as in instance list.
 type instanceJSON struct {
 	Namespace   string            `json:"namespace"`
-	ID          string            `json:"id"`
+	ID          string            `json:"id"` // the identifier of the instance
 	Incarnation uint64            `json:"incarnation"`
 	Spec        string            `json:"spec"`
 	SpecVersion uint64            `json:"spec_version"`
-	State       string            `json:"state"`
-	Seq         uint64            `json:"seq"`
-	Meta        map[string]string `json:"meta"`
-	CreatedAt   jsonTime          `json:"created_at"`
-	UpdatedAt   jsonTime          `json:"updated_at"`
+	State       string            `json:"state"`      // its present state
+	Seq         uint64            `json:"seq"`        // the sequence number of its last step
+	Meta        map[string]string `json:"meta"`       // the metadata that it began with
+	CreatedAt   jsonTime          `json:"created_at"` // the time of its first step
+	UpdatedAt   jsonTime          `json:"updated_at"` // the time of its last step
 	OffModel    bool              `json:"off_model"`
 	// RunViolation is null unless the steps of the instance prove a violation of the specification. The
 	// proof does not depend on the model.
 	RunViolation *runViolationJSON `json:"run_violation"`
 	Awaiting     uint32            `json:"awaiting"`
-	Deadline     jsonTime          `json:"deadline"`
-	TimedOut     bool              `json:"timed_out"`
-	PruneAt      jsonTime          `json:"prune_at"`
-	// Held is the number of steps that wait for other steps; the first of these steps has waited since
-	// HeldSince. WaitsFor has the ids of the missing requests.
-	Held      uint32   `json:"held"`
-	HeldSince jsonTime `json:"held_since"`
-	WaitsFor  []string `json:"waits_for"`
-	Shard     uint32   `json:"shard"`
+	Deadline     jsonTime          `json:"deadline"`   // when the next step is due; null if the instance may stay in its state
+	TimedOut     bool              `json:"timed_out"`  // the deadline has passed, and was reported
+	PruneAt      jsonTime          `json:"prune_at"`   // when it will be removed; null if not in its present state
+	Held         uint32            `json:"held"`       // steps that wait for others
+	HeldSince    jsonTime          `json:"held_since"` // since when the first of them waits
+	WaitsFor     []string          `json:"waits_for"`  // the request ids that they miss
+	Shard        uint32            `json:"shard"`
 }
 
 // stepJSON is one entry of a history.
 type stepJSON struct {
-	Seq       uint64         `json:"seq"`
-	FromState string         `json:"from_state"`
-	Action    string         `json:"action"`
-	State     string         `json:"state"`
-	Time      jsonTime       `json:"time"`
-	EventTime jsonTime       `json:"event_time"`
-	Verdict   string         `json:"verdict"`
-	Judgement *judgementJSON `json:"judgement"`
-	// RunViolation is null unless this step proves that the steps of the instance violate the
-	// specification. The proof does not depend on the model.
-	RunViolation *runViolationJSON `json:"run_violation"`
+	Seq          uint64            `json:"seq"`
+	FromState    string            `json:"from_state"`
+	Action       string            `json:"action"`
+	State        string            `json:"state"` // the state after the step
+	Time         jsonTime          `json:"time"`  // when the step was stored
+	EventTime    jsonTime          `json:"event_time"`
+	Verdict      string            `json:"verdict"`
+	Judgement    *judgementJSON    `json:"judgement"`
+	RunViolation *runViolationJSON `json:"run_violation"` // only for the step that proves the violation
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed bool `json:"allowed"`
 }
 
 // readJSON states how fresh an answer is.
 type readJSON struct {
-	Consistency string  `json:"consistency"`
+	Consistency string  `json:"consistency"` // `linearizable` or `stale`
 	Shard       uint32  `json:"shard"`
-	Index       uint64  `json:"index"`
-	AgeSeconds  float64 `json:"age_seconds"`
-	NodeID      string  `json:"node_id"`
+	Index       uint64  `json:"index"`       // the log index that the replica had applied
+	AgeSeconds  float64 `json:"age_seconds"` // the greatest possible age; 0 for a linearizable read
+	NodeID      string  `json:"node_id"`     // the node of the replica
 }
 
 // instanceHistoryJSON is the answer of instance get: the instance and its
 // kept steps, oldest first, or with --history a page of them, newest first.
 type instanceHistoryJSON struct {
 	instanceJSON
-	FirstKeptSeq uint64     `json:"first_kept_seq"`
-	History      []stepJSON `json:"history"`
-	// HeldSteps are the steps that wait for other steps. Pages after the first omit them.
-	HeldSteps []heldStepJSON `json:"held_steps"`
-	NextPage  string         `json:"next_page"`
-	Read      readJSON       `json:"read"`
+	FirstKeptSeq uint64         `json:"first_kept_seq"` // the oldest step that is kept
+	History      []stepJSON     `json:"history"`        // the kept steps, oldest first; with `--history N` the last N, newest first
+	HeldSteps    []heldStepJSON `json:"held_steps"`     // in the order of their arrival; empty with `--page`
+	NextPage     string         `json:"next_page"`      // with `--history`, the `--page` for older steps; empty if there are none
+	Read         readJSON       `json:"read"`           // how fresh the response is
 }
 
 // deletedJSON is the answer of instance delete.
 type deletedJSON struct {
 	Namespace   string `json:"namespace"`
-	ID          string `json:"id"`
-	Deleted     bool   `json:"deleted"`
-	Incarnation uint64 `json:"incarnation"`
+	ID          string `json:"id"`          // the identifier of the instance
+	Deleted     bool   `json:"deleted"`     // false if there was no such instance, which is no failure
+	Incarnation uint64 `json:"incarnation"` // the incarnation that was deleted, or 0
 	Duplicate   bool   `json:"duplicate"`
 }
 
 // deletedMatchingJSON is the answer of instance delete --where.
 type deletedMatchingJSON struct {
 	Namespace   string `json:"namespace"`
-	DryRun      bool   `json:"dry_run"`
-	Matched     uint64 `json:"matched"`
-	Deleted     uint64 `json:"deleted"`
-	MovedOn     uint64 `json:"moved_on"`
-	Examined    uint64 `json:"examined"`
-	Unevaluated uint64 `json:"unevaluated"`
+	DryRun      bool   `json:"dry_run"`     // nothing was deleted, because `--yes` was missing
+	Matched     uint64 `json:"matched"`     // instances that matched
+	Deleted     uint64 `json:"deleted"`     // those that were deleted
+	MovedOn     uint64 `json:"moved_on"`    // those that took a step or disappeared before
+	Examined    uint64 `json:"examined"`    // instances that were examined
+	Unevaluated uint64 `json:"unevaluated"` // those for which the expression has no value; they are not deleted
 }
 
 // specAppliedJSON is one element of the answer of spec apply.
 type specAppliedJSON struct {
-	File         string `json:"file"`
-	Name         string `json:"name"`
-	Version      uint64 `json:"version"`
-	Changed      bool   `json:"changed"`
-	ModelMode    string `json:"model_mode"`
-	CatalogIndex uint64 `json:"catalog_index"`
-	// FirstModel is "specification" or "learned".
-	FirstModel string `json:"first_model"`
-	// Restored is set when the specification equals an earlier version, which is used again.
-	Restored        bool             `json:"restored"`
-	PreviousVersion uint64           `json:"previous_version"`
-	Added           []transitionJSON `json:"added"`
-	Removed         []transitionJSON `json:"removed"`
-	AddedCount      uint32           `json:"added_count"`
-	RemovedCount    uint32           `json:"removed_count"`
-	TakenOver       uint32           `json:"taken_over"`
+	File            string           `json:"file"`
+	Name            string           `json:"name"`       // the name of the specification
+	Version         uint64           `json:"version"`    // the version that new instances get, from 1
+	Changed         bool             `json:"changed"`    // this call created that version, or restored it
+	ModelMode       string           `json:"model_mode"` // the mode of its model
+	CatalogIndex    uint64           `json:"catalog_index"`
+	FirstModel      string           `json:"first_model"`      // `specification` or `learned`; `unspecified` from an old server
+	Restored        bool             `json:"restored"`         // an earlier, identical version is in use again, with its model
+	PreviousVersion uint64           `json:"previous_version"` // the version that new instances got before, or 0
+	Added           []transitionJSON `json:"added"`            // transitions that the previous version lacked, up to 100
+	Removed         []transitionJSON `json:"removed"`          // transitions that only it had, up to 100
+	AddedCount      uint32           `json:"added_count"`      // the number of all added ones
+	RemovedCount    uint32           `json:"removed_count"`    // the number of all removed ones
+	TakenOver       uint32           `json:"taken_over"`       // transitions that the model adopted from that of the previous version
 }
 
 // specJSON is a specification, as in spec get.
 type specJSON struct {
-	Name              string           `json:"name"`
-	Version           uint64           `json:"version"`
-	InitialState      string           `json:"initial_state"`
-	States            []string         `json:"states"`
-	TerminalStates    []string         `json:"terminal_states"`
-	Transitions       []transitionJSON `json:"transitions"`
-	TransitionTimeout *string          `json:"transition_timeout"`
-	TimeoutInTerminal bool             `json:"timeout_in_terminal_states"`
-	PruneTimeout      *string          `json:"prune_timeout"`
-	PrunableStates    prunableJSON     `json:"prunable_states"`
-	OnMissingModel    string           `json:"on_missing_model"`
-	OnError           errorPolicyJSON  `json:"on_error"`
-	HistoryLimit      uint32           `json:"history_limit"`
-	// Model is what the model begins with: "specification" or "learned".
-	Model string `json:"model"`
-	// CauseTimeout is absent for the default.
-	CauseTimeout *string `json:"cause_timeout,omitempty"`
-	// Parts are the parts of a specification that is written in parts.
-	Parts []partJSON `json:"parts,omitempty"`
+	Name              string           `json:"name"`                       // the name of the specification
+	Version           uint64           `json:"version"`                    // 0 if it was not applied
+	InitialState      string           `json:"initial_state"`              // where instances begin; empty only without transitions
+	States            []string         `json:"states"`                     // in the order of their declaration
+	TerminalStates    []string         `json:"terminal_states"`            // those without outgoing transitions
+	Transitions       []transitionJSON `json:"transitions"`                // in the order of their declaration
+	TransitionTimeout *string          `json:"transition_timeout"`         // a duration; null means never
+	TimeoutInTerminal bool             `json:"timeout_in_terminal_states"` // instances time out in terminal states too
+	PruneTimeout      *string          `json:"prune_timeout"`              // a duration; null means never
+	PrunableStates    prunableJSON     `json:"prunable_states"`            // where instances are pruned
+	OnMissingModel    string           `json:"on_missing_model"`           // `learn` or `reject`
+	OnError           errorPolicyJSON  `json:"on_error"`                   // the error policy
+	HistoryLimit      uint32           `json:"history_limit"`              // steps that are kept for each instance
+	Model             string           `json:"model"`                      // what the model begins with: `specification` or `learned`
+	CauseTimeout      *string          `json:"cause_timeout,omitempty"`    // a duration; absent for the default
+	Parts             []partJSON       `json:"parts,omitempty"`            // only for a specification in parts
 }
 
 // partJSON is one of the parts of a specification, which run concurrently.
 type partJSON struct {
-	Name         string           `json:"name"`
-	InitialState string           `json:"initial_state"`
-	Transitions  []transitionJSON `json:"transitions"`
+	Name         string           `json:"name"`          // the name of the part
+	InitialState string           `json:"initial_state"` // where it begins
+	Transitions  []transitionJSON `json:"transitions"`   // its transitions
 }
 
 // prunableJSON selects the states in which instances may be pruned: states is
 // filled for the kind "list" only.
 type prunableJSON struct {
-	Kind   string   `json:"kind"`
-	States []string `json:"states"`
+	Kind   string   `json:"kind"`   // `none`, `all`, `terminal` or `list`
+	States []string `json:"states"` // the states of a list
 }
 
 // errorPolicyJSON has for each reason whether Spex accepts or rejects the step of a caller.
 type errorPolicyJSON struct {
-	DeviationStillEquivalent string `json:"deviation_still_equivalent"`
-	DeviationNotEquivalent   string `json:"deviation_not_equivalent"`
-	TransitionTimeout        string `json:"transition_timeout"`
-	CoverageGap              string `json:"coverage_gap"`
+	DeviationStillEquivalent string `json:"deviation_still_equivalent"` // `accept` or `reject`
+	DeviationNotEquivalent   string `json:"deviation_not_equivalent"`   // `accept` or `reject`
+	TransitionTimeout        string `json:"transition_timeout"`         // `accept` or `reject`
+	CoverageGap              string `json:"coverage_gap"`               // `accept` or `reject`
 }
 
 // specInfoJSON is one element of the answer of spec list.
 type specInfoJSON struct {
-	Name        string     `json:"name"`
-	Version     uint64     `json:"version"`
-	States      uint32     `json:"states"`
-	Transitions uint32     `json:"transitions"`
-	AppliedAt   jsonTime   `json:"applied_at"`
-	Model       *modelJSON `json:"model"`
+	Name        string     `json:"name"`        // the name of the specification
+	Version     uint64     `json:"version"`     // its version
+	States      uint32     `json:"states"`      // the number of states
+	Transitions uint32     `json:"transitions"` // the number of transitions
+	AppliedAt   jsonTime   `json:"applied_at"`  // the time of the newest version
+	Model       *modelJSON `json:"model"`       // its model
 }
 
 // specDeletedJSON is the answer of spec delete.
 type specDeletedJSON struct {
-	Name         string `json:"name"`
-	Deleted      bool   `json:"deleted"`
+	Name         string `json:"name"`    // the name of the specification
+	Deleted      bool   `json:"deleted"` // always true: the command fails if there is no such specification
 	CatalogIndex uint64 `json:"catalog_index"`
 }
 
 // lintJSON is one element of the answer of spec lint: one file.
 type lintJSON struct {
 	File     string        `json:"file"`
-	Name     string        `json:"name"`
-	Valid    bool          `json:"valid"`
-	Findings []findingJSON `json:"findings"`
+	Name     string        `json:"name"`     // the name of the specification; empty unless valid
+	Valid    bool          `json:"valid"`    // the file is a specification; if not, the exit status is 1
+	Findings []findingJSON `json:"findings"` // what is wrong or suspicious
 }
 
 // findingJSON is one finding of lint. Line and column are 0 for a finding about the whole file.
 type findingJSON struct {
-	Severity string `json:"severity"`
-	Code     string `json:"code"`
-	Line     int    `json:"line"`
-	Column   int    `json:"column"`
-	Message  string `json:"message"`
-	Hint     string `json:"hint"`
+	Severity string `json:"severity"` // `error`, `warning` or `note`
+	Code     string `json:"code"`     // a stable code, such as `UNREACHABLE_STATE`
+	Line     int    `json:"line"`     // 0 for the whole file
+	Column   int    `json:"column"`   // 0 for the whole file
+	Message  string `json:"message"`  // human-readable
+	Hint     string `json:"hint"`     // what to do; may be empty
 }
 
 // modelJSON describes an implementation model.
@@ -283,144 +270,133 @@ type modelJSON struct {
 	Spec               string `json:"spec"`
 	SpecVersion        uint64 `json:"spec_version"`
 	Mode               string `json:"mode"`
-	Version            uint64 `json:"version"`
+	Version            uint64 `json:"version"` // grows with every change of the model
 	ModeRevision       uint64 `json:"mode_revision"`
-	Transitions        uint32 `json:"transitions"`
-	Deviations         uint32 `json:"deviations"`
-	AcknowledgedShards uint32 `json:"acknowledged_shards"`
-	Shards             uint32 `json:"shards"`
-	Equivalent         *bool  `json:"equivalent"`
+	Transitions        uint32 `json:"transitions"`         // the number of transitions, with the initialisation
+	Deviations         uint32 `json:"deviations"`          // distinct deviations that no one has reviewed
+	AcknowledgedShards uint32 `json:"acknowledged_shards"` // shards that have handed over (while sealing), or use the model (once sealed)
+	Shards             uint32 `json:"shards"`              // the number of all shards
+	Equivalent         *bool  `json:"equivalent"`          // it is branching bisimilar to its specification; null if not computed
 }
 
 // modelContentJSON is the answer of model get.
 type modelContentJSON struct {
 	modelJSON
-	Relation []activityJSON `json:"relation"`
-	// Coverage is null if the server is too old to count.
-	Coverage *coverageJSON `json:"coverage"`
+	Relation []activityJSON `json:"relation"` // the transitions of the model, sorted
+	Coverage *coverageJSON  `json:"coverage"` // what was seen of the specification; null from a server that does not count
 }
 
 // activityJSON is a transition of a model, and how often it happened.
 type activityJSON struct {
 	transitionJSON
-	Count     uint64          `json:"count"`
+	Count     uint64          `json:"count"` // how often it happened, in all versions of the specification
 	FirstTime jsonTime        `json:"first_time"`
 	LastTime  jsonTime        `json:"last_time"`
-	Minutes   []frequencyJSON `json:"minutes"`
-	Hours     []frequencyJSON `json:"hours"`
+	Minutes   []frequencyJSON `json:"minutes"` // the minutes of the last day in which it happened
+	Hours     []frequencyJSON `json:"hours"`   // the hours of the last 30 days in which it happened
 }
 
 type frequencyJSON struct {
-	Time  jsonTime `json:"time"`
-	Count uint64   `json:"count"`
+	Time  jsonTime `json:"time"`  // when the period began
+	Count uint64   `json:"count"` // how often it happened then
 }
 
 // modelExportJSON is one element of the answer of model export.
 type modelExportJSON struct {
 	Spec        string `json:"spec"`
 	File        string `json:"file"`
-	Transitions int    `json:"transitions"`
-	Learning    bool   `json:"learning"`
-	Mode        string `json:"mode"`
+	Transitions int    `json:"transitions"` // the number of transitions
+	Learning    bool   `json:"learning"`    // the file says that the model is learning
+	Mode        string `json:"mode"`        // the mode of the model in the cluster
 }
 
 // modelImportJSON is one element of the answer of model import.
 type modelImportJSON struct {
-	File  string `json:"file"`
-	Spec  string `json:"spec"`
-	Added uint32 `json:"added"`
-	// Removed is the number of transitions that --replace removed.
-	Removed uint32    `json:"removed"`
-	Sealed  bool      `json:"sealed"`
-	Model   modelJSON `json:"model"`
-	// Forbidden are the accepted transitions that the specification forbids.
-	Forbidden []transitionJSON `json:"forbidden"`
-	// Grade is nil unless the model is known not to be equivalent.
-	Grade *modelGradeJSON `json:"grade"`
+	File      string           `json:"file"`
+	Spec      string           `json:"spec"`
+	Added     uint32           `json:"added"`     // transitions that the model did not have
+	Removed   uint32           `json:"removed"`   // transitions that `--replace` removed
+	Sealed    bool             `json:"sealed"`    // this call sealed the model
+	Model     modelJSON        `json:"model"`     // the model afterwards
+	Forbidden []transitionJSON `json:"forbidden"` // what `--force` accepted although the specification forbids it, up to 100
+	Grade     *modelGradeJSON  `json:"grade"`     // null unless the model is known not to be equivalent
 }
 
 // replayJSON is the summary of replay. Events is the sum of OK, the two kinds of deviations, Pending
 // and Errors.
 type replayJSON struct {
-	Cases                    int64   `json:"cases"`
-	Events                   int64   `json:"events"`
-	OK                       int64   `json:"ok"`
-	DeviationStillEquivalent int64   `json:"deviation_still_equivalent"`
-	DeviationNotEquivalent   int64   `json:"deviation_not_equivalent"`
-	Pending                  int64   `json:"pending"`
-	Errors                   int64   `json:"errors"`
-	Retries                  int64   `json:"retries"`
+	Cases                    int64   `json:"cases"`                      // cases in the log
+	Events                   int64   `json:"events"`                     // the sum of the next five; initialisations are not events
+	OK                       int64   `json:"ok"`                         // stored events with this verdict, also from earlier runs
+	DeviationStillEquivalent int64   `json:"deviation_still_equivalent"` // likewise
+	DeviationNotEquivalent   int64   `json:"deviation_not_equivalent"`   // likewise
+	Pending                  int64   `json:"pending"`                    // stored events without a verdict at the end
+	Errors                   int64   `json:"errors"`                     // refused events, and those after them in their cases
+	Retries                  int64   `json:"retries"`                    // requests, and steps of a batch, that were sent again
 	Seconds                  float64 `json:"seconds"`
-	EventsPerSecond          float64 `json:"events_per_second"`
+	EventsPerSecond          float64 `json:"events_per_second"` // of stored events
 }
 
 // checkJSON is the answer of check.
 type checkJSON struct {
-	Models            []checkedModelJSON `json:"models"`
-	SpecsWithoutModel []string           `json:"specs_without_model"`
-	Equivalent        int                `json:"equivalent"`
-	NotEquivalent     int                `json:"not_equivalent"`
-	Failed            int                `json:"failed"`
-	Learning          int                `json:"learning"`
-	Specifications    int                `json:"specifications"`
+	Models            []checkedModelJSON `json:"models"`              // sorted by file
+	SpecsWithoutModel []string           `json:"specs_without_model"` // specifications without a model; empty if one file was named
+	Equivalent        int                `json:"equivalent"`          // the number of equivalent models
+	NotEquivalent     int                `json:"not_equivalent"`      // the number of those that are not
+	Failed            int                `json:"failed"`              // the number of those that could not be checked
+	Learning          int                `json:"learning"`            // learning models, which the other counts include
+	Specifications    int                `json:"specifications"`      // specifications that were read
 }
 
 // checkedModelJSON is the result of check for one model. Equivalent is null when the model could not
 // be checked; Error then has the reason.
 type checkedModelJSON struct {
-	File        string `json:"file"`
-	Spec        string `json:"spec"`
-	Equivalent  *bool  `json:"equivalent"`
-	Reason      string `json:"reason"`
-	Explanation string `json:"explanation"`
-	Learning    bool   `json:"learning"`
-	Transitions int    `json:"transitions"`
-	Error       string `json:"error"`
-	// Report is null when the model was not compared: the check failed, or the model does not have
-	// exactly one initial state.
-	Report *reportJSON `json:"report"`
+	File        string      `json:"file"`
+	Spec        string      `json:"spec"`
+	Equivalent  *bool       `json:"equivalent"` // null if the model could not be checked
+	Reason      string      `json:"reason"`     // why it is not equivalent, as a stable code
+	Explanation string      `json:"explanation"`
+	Learning    bool        `json:"learning"`    // the file says that the model is learning: it would judge nothing in production
+	Transitions int         `json:"transitions"` // the number of transitions
+	Error       string      `json:"error"`       // why it could not be checked, or empty
+	Report      *reportJSON `json:"report"`      // specification (left) against model; null after an error, or unless it has one initialisation
 }
 
 // deviationJSON is one element of the answer of deviations.
 type deviationJSON struct {
-	Spec          string         `json:"spec"`
-	SpecVersion   uint64         `json:"spec_version"`
-	Transition    transitionJSON `json:"transition"`
-	Verdict       string         `json:"verdict"`
-	Reason        string         `json:"reason"`
-	Explanation   string         `json:"explanation"`
-	Grade         *string        `json:"grade"`
-	Count         uint64         `json:"count"`
-	FirstInstance string         `json:"first_instance"`
-	FirstTime     jsonTime       `json:"first_time"`
-	LastInstance  string         `json:"last_instance"`
-	LastTime      jsonTime       `json:"last_time"`
-	// FirstEventTime and LastEventTime are when the steps happened according to their programs.
-	FirstEventTime jsonTime `json:"first_event_time"`
-	LastEventTime  jsonTime `json:"last_event_time"`
-	// Joint is null until the deviation is judged together with those of all shards.
-	Joint *jointJSON `json:"joint"`
-	// Rejection is null unless a review has rejected the deviation.
-	Rejection *rejectionJSON `json:"rejection"`
+	Spec           string         `json:"spec"`
+	SpecVersion    uint64         `json:"spec_version"`
+	Transition     transitionJSON `json:"transition"` // the step that deviated
+	Verdict        string         `json:"verdict"`    // its worst verdict
+	Reason         string         `json:"reason"`     // the reason of that verdict, as a stable code
+	Explanation    string         `json:"explanation"`
+	Grade          *string        `json:"grade"`
+	Count          uint64         `json:"count"`          // how often instances took it
+	FirstInstance  string         `json:"first_instance"` // the first instance that took it
+	FirstTime      jsonTime       `json:"first_time"`
+	LastInstance   string         `json:"last_instance"` // the last instance that took it
+	LastTime       jsonTime       `json:"last_time"`
+	FirstEventTime jsonTime       `json:"first_event_time"` // when the first step happened, according to its sender
+	LastEventTime  jsonTime       `json:"last_event_time"`  // the same for the last step
+	Joint          *jointJSON     `json:"joint"`            // null until it is judged with the deviations of all shards
+	Rejection      *rejectionJSON `json:"rejection"`        // null unless a review has rejected it
 	// Allowed is set for a step that the specification allows and the model had not seen.
-	Allowed bool `json:"allowed"`
-	// RunViolation is null unless the model has the step although a run proved that
-	// the specification forbids it.
-	RunViolation *runViolationJSON `json:"run_violation"`
+	Allowed      bool              `json:"allowed"`
+	RunViolation *runViolationJSON `json:"run_violation"` // the model has the step (verdict `ok`), but a run proved it forbidden
 }
 
 // versionJSON is the answer of version. Server is null without --server.
 type versionJSON struct {
-	Version   string             `json:"version"`
-	Commit    string             `json:"commit"`
+	Version   string             `json:"version"` // the version of this program
+	Commit    string             `json:"commit"`  // empty if unknown
 	GoVersion string             `json:"go_version"`
-	Platform  string             `json:"platform"`
-	Server    *serverVersionJSON `json:"server"`
+	Platform  string             `json:"platform"` // such as `linux/amd64`
+	Server    *serverVersionJSON `json:"server"`   // with `--server`, the server that responded
 }
 
 // serverVersionJSON is the version of the server that answered.
 type serverVersionJSON struct {
-	Version      string `json:"version"`
-	FeatureLevel uint32 `json:"feature_level"`
+	Version      string `json:"version"`       // its version
+	FeatureLevel uint32 `json:"feature_level"` // the highest feature level that it supports
 	GoVersion    string `json:"go_version"`
 }

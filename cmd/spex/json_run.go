@@ -10,12 +10,11 @@ import (
 // runViolationJSON is the proof that the steps of an instance violate the specification, whatever the
 // model is.
 type runViolationJSON struct {
-	Kind        string `json:"kind"`
-	Seq         uint64 `json:"seq"`
-	FoundSeq    uint64 `json:"found_seq"`
-	Explanation string `json:"explanation"`
-	// WhileLearning is set when the model was learning, so that Spex did not reject the step.
-	WhileLearning bool `json:"while_learning"`
+	Kind          string `json:"kind"`      // `FORBIDDEN` or `NOT_EQUIVALENT`
+	Seq           uint64 `json:"seq"`       // the step that proves it
+	FoundSeq      uint64 `json:"found_seq"` // the step at which it was noticed
+	Explanation   string `json:"explanation"`
+	WhileLearning bool   `json:"while_learning"` // the model was learning, so no step was rejected
 }
 
 func runViolationToJSON(v *typesv1.RunViolation) *runViolationJSON {
@@ -37,8 +36,8 @@ func (v *runViolationJSON) show() string {
 // before it.
 type jointJSON struct {
 	Verdict        string           `json:"verdict"`
-	Joint          bool             `json:"joint"`
-	With           []transitionJSON `json:"with"`
+	Joint          bool             `json:"joint"` // the deviation is harmful only together with others
+	With           []transitionJSON `json:"with"`  // these others
 	Explanation    string           `json:"explanation"`
 	ModelVersion   uint64           `json:"model_version"`
 	PendingVersion uint64           `json:"pending_version"`
@@ -57,35 +56,35 @@ func jointToJSON(j *typesv1.JointJudgement) *jointJSON {
 // logInfoJSON describes an event log.
 type logInfoJSON struct {
 	File         string            `json:"file"`
-	Cases        int               `json:"cases"`
-	Events       int               `json:"events"`
-	First        jsonTime          `json:"first_event"`
-	Last         jsonTime          `json:"last_event"`
-	Columns      logColumnsJSON    `json:"columns"`
-	OtherColumns []string          `json:"other_columns"`
-	TimeForm     string            `json:"time_form"`
-	Activities   []logActivityJSON `json:"activities"`
-	VariantCount int               `json:"variant_count"`
-	Variants     []logVariantJSON  `json:"variants"`
-	Notes        []string          `json:"notes"`
+	Cases        int               `json:"cases"`         // the number of cases
+	Events       int               `json:"events"`        // the number of events
+	First        jsonTime          `json:"first_event"`   // null if the log has no times
+	Last         jsonTime          `json:"last_event"`    // null if the log has no times
+	Columns      logColumnsJSON    `json:"columns"`       // the columns that are read; empty where the log has none
+	OtherColumns []string          `json:"other_columns"` // the columns of a table that are not read
+	TimeForm     string            `json:"time_form"`     // how the times of a table are written
+	Activities   []logActivityJSON `json:"activities"`    // the most frequent first
+	VariantCount int               `json:"variant_count"` // how many different sequences of activities the cases have
+	Variants     []logVariantJSON  `json:"variants"`      // the ten most frequent
+	Notes        []string          `json:"notes"`         // what was guessed or skipped
 }
 
 // logColumnsJSON has the columns from which a log is read; empty if there is none.
 type logColumnsJSON struct {
-	Case      string `json:"case"`
-	Activity  string `json:"activity"`
-	Timestamp string `json:"timestamp"`
-	State     string `json:"state"`
+	Case      string `json:"case"`      // the column of cases
+	Activity  string `json:"activity"`  // the column of activities
+	Timestamp string `json:"timestamp"` // the column of times
+	State     string `json:"state"`     // the column of states
 }
 
 type logActivityJSON struct {
-	Activity string `json:"activity"`
-	Events   int    `json:"events"`
+	Activity string `json:"activity"` // its name
+	Events   int    `json:"events"`   // the number of its events
 }
 
 // logVariantJSON is a sequence of activities that cases have in common. Sequence has the first 50 of them.
 type logVariantJSON struct {
-	Cases      int      `json:"cases"`
-	Events     int      `json:"events"`
-	Activities []string `json:"sequence"`
+	Cases      int      `json:"cases"`    // cases with this sequence
+	Events     int      `json:"events"`   // events of each
+	Activities []string `json:"sequence"` // the first 50 activities
 }

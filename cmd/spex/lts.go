@@ -39,16 +39,16 @@ func newLTSCommand(a *cli.App) *cobra.Command {
 // ltsInfoJSON describes one transition system.
 type ltsInfoJSON struct {
 	File          string   `json:"file"`
-	States        int      `json:"states"`
-	Transitions   int      `json:"transitions"`
-	Actions       []string `json:"actions"`
-	Internal      int      `json:"internal_transitions"`
-	Initial       string   `json:"initial_state"`
-	Reachable     int      `json:"reachable_states"`
-	Deadlocks     int      `json:"deadlocks"`
-	Deterministic bool     `json:"deterministic"`
-	Divergent     int      `json:"divergent_states"`
-	Classes       int      `json:"branching_classes"`
+	States        int      `json:"states"`               // the number of states
+	Transitions   int      `json:"transitions"`          // the number of transitions
+	Actions       []string `json:"actions"`              // the visible actions
+	Internal      int      `json:"internal_transitions"` // how many transitions are internal
+	Initial       string   `json:"initial_state"`        // its name, or its number
+	Reachable     int      `json:"reachable_states"`     // how many states are reachable
+	Deadlocks     int      `json:"deadlocks"`            // reachable states without transitions
+	Deterministic bool     `json:"deterministic"`        // no reachable state has an internal step, or two steps with one action
+	Divergent     int      `json:"divergent_states"`     // reachable states on a loop of internal steps
+	Classes       int      `json:"branching_classes"`    // states of the smallest branching bisimilar system
 }
 
 func newLTSInfoCommand(a *cli.App) *cobra.Command {

@@ -281,56 +281,56 @@ func drawModelHistory(w io.Writer, p cli.Painter, out modelHistoryJSON) {
 // acceptedJSON is the answer of model accept. Before and After are null when the comparison took too
 // long; only --force accepts transitions in that case.
 type acceptedJSON struct {
-	Added     uint32          `json:"added"`
+	Added     uint32          `json:"added"` // transitions that the model did not have
 	Changed   bool            `json:"changed"`
-	ExpiresAt jsonTime        `json:"expires_at"`
-	Before    *modelGradeJSON `json:"before"`
-	After     *modelGradeJSON `json:"after"`
-	Model     modelJSON       `json:"model"`
+	ExpiresAt jsonTime        `json:"expires_at"` // when the acceptance ends
+	Before    *modelGradeJSON `json:"before"`     // without the transitions; null if comparing took too long, which needs `--force`
+	After     *modelGradeJSON `json:"after"`      // the same with them
+	Model     modelJSON       `json:"model"`      // the model afterwards
 }
 
 // modelGradeJSON is how a model compares with its specification.
 type modelGradeJSON struct {
-	Equivalent bool     `json:"equivalent"`
+	Equivalent bool     `json:"equivalent"` // the model is branching bisimilar to its specification
 	Grade      *string  `json:"grade"`
-	Trace      []string `json:"trace"`
+	Trace      []string `json:"trace"` // for `EXTRA_BEHAVIOUR`, a trace that the specification forbids
 }
 
 // rejectedJSON is the answer of model reject.
 type rejectedJSON struct {
 	Changed bool      `json:"changed"`
-	Model   modelJSON `json:"model"`
+	Model   modelJSON `json:"model"` // the model afterwards
 }
 
 // modelHistoryJSON is the answer of model history.
 type modelHistoryJSON struct {
-	Model     modelJSON        `json:"model"`
-	Events    []modelEventJSON `json:"events"`
-	Truncated bool             `json:"truncated"`
+	Model     modelJSON        `json:"model"`     // the model now
+	Events    []modelEventJSON `json:"events"`    // newest first
+	Truncated bool             `json:"truncated"` // there may be more: `--limit` was reached, or the limit of what is kept
 }
 
 // modelEventJSON is one event of the history of a model.
 type modelEventJSON struct {
-	Time         jsonTime         `json:"time"`
-	FirstTime    jsonTime         `json:"first_time"`
-	Event        string           `json:"event"`
-	Version      uint64           `json:"version"`
+	Time         jsonTime         `json:"time"`       // when it happened; for `learned`, the last time
+	FirstTime    jsonTime         `json:"first_time"` // for `learned`, the first time
+	Event        string           `json:"event"`      // `learned`, `imported`, `sealing`, `sealed`, `seal_aborted`, `learning`, `accepted`, `rejected`, `withdrawn`
+	Version      uint64           `json:"version"`    // the version of the model afterwards
 	ModeRevision uint64           `json:"mode_revision"`
-	Added        uint32           `json:"added"`
-	Removed      uint32           `json:"removed"`
-	Owner        string           `json:"owner"`
-	Reason       string           `json:"reason"`
-	Principal    string           `json:"principal"`
-	ExpiresAt    jsonTime         `json:"expires_at"`
-	Transitions  []transitionJSON `json:"transitions"`
+	Added        uint32           `json:"added"`       // the number of added transitions
+	Removed      uint32           `json:"removed"`     // the number of removed ones
+	Owner        string           `json:"owner"`       // of a review; for `withdrawn`, of the acceptances that ended, if they agree
+	Reason       string           `json:"reason"`      // likewise
+	Principal    string           `json:"principal"`   // the caller; `spex/review` for the cluster itself
+	ExpiresAt    jsonTime         `json:"expires_at"`  // when an acceptance ends
+	Transitions  []transitionJSON `json:"transitions"` // what was accepted, rejected or withdrawn, up to 100
 }
 
 // rejectionJSON is the note about a deviation that was rejected.
 type rejectionJSON struct {
-	Owner     string   `json:"owner"`
-	Reason    string   `json:"reason"`
+	Owner     string   `json:"owner"`  // who is responsible
+	Reason    string   `json:"reason"` // why it was rejected
 	Principal string   `json:"principal"`
-	Time      jsonTime `json:"time"`
+	Time      jsonTime `json:"time"` // when
 }
 
 func rejectionToJSON(r *spexv1.Rejection) *rejectionJSON {

@@ -39,7 +39,7 @@ func newReplayCommand(a *cli.App) *cobra.Command {
 	var f replayFlags
 	cmd := &cobra.Command{
 		Use:   "replay LOG",
-		Short: "Feed an event log to the cluster, each case as an instance",
+		Short: "Check the conformance of an event log, with each case as an instance",
 		Long: `Feed an event log (CSV, .xlsx or XES) to the cluster: each case becomes an instance
 of the specification, and each of its events a step. The steps have the order of their
 times, or that of the file if the times are equal; in XES they have the order of the file.

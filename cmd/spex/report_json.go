@@ -9,19 +9,19 @@ import (
 
 // reportJSON is how two systems compare.
 type reportJSON struct {
-	Left        string        `json:"left"`
-	Right       string        `json:"right"`
-	Equivalence string        `json:"equivalence"`
-	Holds       *bool         `json:"holds"`
-	Grade       *string       `json:"grade"`
-	Summary     string        `json:"summary"`
-	Strongest   *string       `json:"strongest"`
-	Ladder      []rungJSON    `json:"ladder"`
-	Extra       *traceJSON    `json:"extra_trace"`
-	Missing     *traceJSON    `json:"missing_trace"`
-	Formula     *formulaJSON  `json:"formula"`
-	Coverage    *coverageJSON `json:"coverage"`
-	LeftOut     *string       `json:"left_out"`
+	Left        string        `json:"left"`          // the first file; in `spex check`, the specification
+	Right       string        `json:"right"`         // the second file; in `spex check`, the model
+	Equivalence string        `json:"equivalence"`   // such as `branching`
+	Holds       *bool         `json:"holds"`         // the result; null if it was not found within the limits
+	Grade       *string       `json:"grade"`         // null if only the result was requested
+	Summary     string        `json:"summary"`       // one human-readable sentence
+	Strongest   *string       `json:"strongest"`     // the strongest equivalence that holds
+	Ladder      []rungJSON    `json:"ladder"`        // each equivalence, strongest first; empty if only the result was requested
+	Extra       *traceJSON    `json:"extra_trace"`   // a shortest trace that only the right system has
+	Missing     *traceJSON    `json:"missing_trace"` // a shortest trace that only the left system has
+	Formula     *formulaJSON  `json:"formula"`       // true of the left system, and false of the right one
+	Coverage    *coverageJSON `json:"coverage"`      // what the right system shows of the left one
+	LeftOut     *string       `json:"left_out"`      // why parts are missing: limits, or the size of the systems
 
 	// missing is the sentence about Missing, for people.
 	missing string
@@ -30,41 +30,41 @@ type reportJSON struct {
 // rungJSON is the result for one equivalence. LeftInRight and RightInLeft are its two directions. null
 // means that the answer was not found within the limits, or that the equivalence has no directions.
 type rungJSON struct {
-	Equivalence string `json:"equivalence"`
-	Holds       *bool  `json:"holds"`
-	LeftInRight *bool  `json:"left_in_right"`
-	RightInLeft *bool  `json:"right_in_left"`
+	Equivalence string `json:"equivalence"`   // its name
+	Holds       *bool  `json:"holds"`         // null if unknown
+	LeftInRight *bool  `json:"left_in_right"` // for simulations and traces: the right system can do all that the left one can
+	RightInLeft *bool  `json:"right_in_left"` // the reverse
 }
 
 // traceJSON is a run of one system that the other cannot follow to its end.
 type traceJSON struct {
-	Actions []string      `json:"actions"`
-	Start   string        `json:"start"`
-	Run     []runStepJSON `json:"run"`
-	Instead []string      `json:"instead"`
+	Actions []string      `json:"actions"` // visible actions; the other system has all but the last
+	Start   string        `json:"start"`   // the first state of a run with this trace
+	Run     []runStepJSON `json:"run"`     // the steps of that run
+	Instead []string      `json:"instead"` // what the other system can do instead of the last action
 }
 
 type runStepJSON struct {
 	Action   string `json:"action"`
-	Internal bool   `json:"internal"`
-	State    string `json:"state"`
+	Internal bool   `json:"internal"` // the action is the internal one
+	State    string `json:"state"`    // the state after the step
 }
 
 // formulaJSON is a formula that is true of the left system and false of the right one.
 type formulaJSON struct {
-	Depth    int          `json:"depth"`
-	Words    []string     `json:"words"`
-	HML      string       `json:"hml"`
-	MCF      string       `json:"mcf"`
-	Document hml.Document `json:"document"`
+	Depth    int          `json:"depth"`    // nested observations; no formula has fewer
+	Words    []string     `json:"words"`    // its meaning, human-readable
+	HML      string       `json:"hml"`      // in Hennessy-Milner logic
+	MCF      string       `json:"mcf"`      // for the mCRL2 toolset
+	Document hml.Document `json:"document"` // as a graph
 }
 
 // coverageJSON counts the transitions of the left system that the right system has shown, and lists the
 // others.
 type coverageJSON struct {
-	Shown   int              `json:"shown"`
-	Total   int              `json:"total"`
-	Missing []transitionJSON `json:"missing"`
+	Shown   int              `json:"shown"`   // transitions that were seen
+	Total   int              `json:"total"`   // all transitions, without internal steps that change nothing
+	Missing []transitionJSON `json:"missing"` // those that were not seen
 }
 
 // answerJSON is true, false or null.

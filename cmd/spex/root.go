@@ -22,10 +22,10 @@ model per specification, and judges every step that the model does not know by
 branching bisimilarity against the specification.
 
 Results go to stdout, logs and progress to stderr. The exit status is 0 for
-success, 1 when the answer is "no" (not equivalent, or deviations with
+success, 1 when the result is "no" (not equivalent, or deviations with
 --fail-on-deviation), 2 for a wrong command line, and 3 when the command failed.
 
-A cluster that runs with --auth on wants a token: name its file in SPEX_TOKEN_FILE.`
+A cluster that runs with --auth on requires a token: name its file in SPEX_TOKEN_FILE.`
 
 // run executes one command line and returns the exit status.
 func run(ctx context.Context, a *cli.App, args []string) int {

@@ -11,10 +11,10 @@ import (
 func tlsFlags(f *pflag.FlagSet, t *server.TLS) {
 	f.StringVar(&t.Cert, "tls-cert", "", "PEM `file` with the certificate for clients, over gRPC and HTTP; empty: plain text")
 	f.StringVar(&t.Key, "tls-key", "", "PEM `file` with the private key of --tls-cert")
-	f.StringVar(&t.ClientCA, "tls-client-ca", "", "PEM `file` with the authorities of clients' certificates; a client needs none, but one that it sends is verified")
+	f.StringVar(&t.ClientCA, "tls-client-ca", "", "PEM `file` with the certificate authorities of clients' certificates (mTLS); a client needs none, but one that it sends is verified")
 	f.StringVar(&t.PeerCert, "peer-tls-cert", "", "PEM `file` with the certificate for other nodes; empty: --tls-cert, if there is --peer-tls-ca")
 	f.StringVar(&t.PeerKey, "peer-tls-key", "", "PEM `file` with the private key of --peer-tls-cert")
-	f.StringVar(&t.PeerCA, "peer-tls-ca", "", "PEM `file` with the authorities of the nodes' certificates; empty: plain text between nodes")
+	f.StringVar(&t.PeerCA, "peer-tls-ca", "", "PEM `file` with the certificate authorities for mTLS between nodes; empty: plain text between nodes")
 	f.StringVar(&t.GossipKeys, "gossip-keys", "", "`file` with the keys of gossip, one a line in base64: the first encrypts, all decrypt; empty: plain text")
 	f.StringVar((*string)(&t.Upgrade), "tls-upgrade", "", "`step` of a running cluster on its way to TLS: accept, dial or clients; empty: done")
 }

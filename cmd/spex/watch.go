@@ -177,36 +177,36 @@ func failuresText(list []*spexv1.ShardFailure) string {
 
 // watchJSON is one line of watch: a report, or a gap, whose kind is "gap".
 type watchJSON struct {
-	Kind         string            `json:"kind"`
+	Kind         string            `json:"kind"` // `gap`, or the kind of the report
 	Shard        uint32            `json:"shard"`
-	ID           *uint64           `json:"id"`
-	Time         jsonTime          `json:"time"`
+	ID           *uint64           `json:"id"`   // identifies the report within its shard; null for a gap
+	Time         jsonTime          `json:"time"` // the time of its log entry; null for a gap
 	Namespace    string            `json:"namespace"`
 	Spec         string            `json:"spec"`
 	SpecVersion  uint64            `json:"spec_version"`
-	Instance     string            `json:"instance"`
+	Instance     string            `json:"instance"` // empty for a model; for `joint_deviation`, the first that took the step
 	Incarnation  uint64            `json:"incarnation"`
 	Seq          uint64            `json:"seq"`
-	State        string            `json:"state"`
-	Transition   *transitionJSON   `json:"transition"`
-	Judgement    *judgementJSON    `json:"judgement"`
-	Mode         *string           `json:"mode"`
+	State        string            `json:"state"`      // the state of the instance at that time
+	Transition   *transitionJSON   `json:"transition"` // for a deviation, the step
+	Judgement    *judgementJSON    `json:"judgement"`  // for a deviation
+	Mode         *string           `json:"mode"`       // for `model_mode`, the new mode of the shard; each shard reports it
 	ModeRevision uint64            `json:"mode_revision"`
-	Deadline     jsonTime          `json:"deadline"`
-	Rejected     bool              `json:"rejected"`
-	RunViolation *runViolationJSON `json:"run_violation"`
-	Joint        *jointJSON        `json:"joint"`
-	Gap          *gapJSON          `json:"gap"`
-	Cursor       string            `json:"cursor"`
+	Deadline     jsonTime          `json:"deadline"`      // for a timeout or prune, the deadline that passed
+	Rejected     bool              `json:"rejected"`      // the error policy rejects the timeout or run violation
+	RunViolation *runViolationJSON `json:"run_violation"` // for `run_violation`
+	Joint        *jointJSON        `json:"joint"`         // for `joint_deviation`
+	Gap          *gapJSON          `json:"gap"`           // for `gap`: reports of the shard that are gone
+	Cursor       string            `json:"cursor"`        // the `--from` that continues here; a gap and a few lines may come again
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed bool `json:"allowed"`
 }
 
 // gapJSON states which reports of a shard are missing because the cluster no longer has them.
 type gapJSON struct {
-	AfterID   uint64   `json:"after_id"`
-	ThroughID uint64   `json:"through_id"`
-	Kinds     []string `json:"kinds"`
+	AfterID   uint64   `json:"after_id"`   // the ids above this one
+	ThroughID uint64   `json:"through_id"` // up to this one
+	Kinds     []string `json:"kinds"`      // as far as they were of these kinds
 }
 
 func reportToEvent(r client.Report) watchJSON {

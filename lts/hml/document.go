@@ -28,14 +28,14 @@ type Part struct {
 	//	         Internal, any number of internal steps
 	//	diverge  internal steps to an endless path of internal steps through states
 	//	         where After is true
-	Op string `json:"op"`
+	Op string `json:"op"` // `true`, `not`, `and`, `step`, `branching`, `weak` or `diverge`
 	// Action is the name of the visible action of step, branching and weak.
 	Action string `json:"action,omitempty"`
 	// Internal says that the action is the internal one, which has no name.
 	Internal bool  `json:"internal,omitempty"`
-	Of       []int `json:"of,omitempty"`
-	After    *int  `json:"after,omitempty"`
-	Before   *int  `json:"before,omitempty"`
+	Of       []int `json:"of,omitempty"`     // the ids of the operands of `not` and `and`
+	After    *int  `json:"after,omitempty"`  // the id of the part that holds after the step
+	Before   *int  `json:"before,omitempty"` // the id of the part that holds before it
 }
 
 var opNames = [...]string{"true", "not", "and", "step", "branching", "weak", "diverge"}

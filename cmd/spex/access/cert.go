@@ -17,10 +17,10 @@ import (
 
 // CertJSON is the result of spex cert.
 type CertJSON struct {
-	Cert  string    `json:"cert"`
-	Key   string    `json:"key"`
-	Names []string  `json:"names"`
-	Ends  time.Time `json:"ends"`
+	Cert  string    `json:"cert"`  // the new file with the certificate
+	Key   string    `json:"key"`   // the new file with its private key
+	Names []string  `json:"names"` // the DNS names and addresses for which it is valid
+	Ends  time.Time `json:"ends"`  // when it expires
 }
 
 // certOptions are the flags that all commands of spex cert have.
@@ -33,12 +33,12 @@ type certOptions struct {
 func NewCertCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "cert COMMAND",
-		Short: "Make the certificates of a cluster",
-		Long: `Make the files with which the nodes and clients of a cluster know each other.
+		Short: "Make the certificates of a cluster, for TLS and mTLS",
+		Long: `Make the files with which the nodes and clients of a cluster authenticate each other.
 
 Each command but gossip writes a certificate, NAME.crt, and its private key,
 NAME.key, which only its owner may read. No command overwrites a file. Keep the key of the
-authority away from the servers: whoever has it can make certificates.`,
+certificate authority (CA) away from the servers: whoever has it can make certificates.`,
 		Example: `  spex cert ca
   spex cert node --host n1.example.com --host 10.0.0.1
   spex cert gossip
@@ -54,7 +54,7 @@ func (o *certOptions) flags(cmd *cobra.Command, out string, life time.Duration) 
 
 // signerFlag adds the flag for the authority that signs.
 func (o *certOptions) signerFlag(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&o.ca, "signer", "ca", "`name` of the authority's files without .crt and .key")
+	cmd.Flags().StringVar(&o.ca, "signer", "ca", "`name` of the CA's files without .crt and .key")
 }
 
 func (o *certOptions) request(a *cli.App, name string) (certs.Request, error) {
@@ -69,7 +69,7 @@ func newCertCACommand(a *cli.App) *cobra.Command {
 	o := &certOptions{}
 	cmd := &cobra.Command{
 		Use:     "ca",
-		Short:   "Make the authority that signs all certificates of a cluster",
+		Short:   "Make the certificate authority (CA) that signs all certificates of a cluster",
 		Example: "  spex cert ca",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -95,7 +95,7 @@ func newCertNodeCommand(a *cli.App) *cobra.Command {
 		Long: `Make a certificate for one node, or one that all nodes share.
 
 It has the names and addresses of --host, by which clients check the server, and
-node.CLUSTER.spex, by which the nodes of a cluster know each other. It serves for
+node.CLUSTER.spex, by which the nodes of a cluster authenticate each other. It serves for
 --tls-cert and for --peer-tls-cert.`,
 		Example: "  spex cert node --host 10.0.0.1 --host 10.0.0.2 --host 10.0.0.3",
 		Args:    cobra.NoArgs,

@@ -13,7 +13,7 @@ import (
 
 // GossipKeysJSON is the result of spex cert gossip.
 type GossipKeysJSON struct {
-	File string `json:"file"`
+	File string `json:"file"` // the new file with the key
 }
 
 func newCertGossipCommand(a *cli.App) *cobra.Command {

@@ -14,13 +14,13 @@ import (
 
 // changeJSON is a change in JSON.
 type changeJSON struct {
-	Time      time.Time `json:"time"`
+	Time      time.Time `json:"time"` // when the change was made
 	Principal string    `json:"principal"`
-	Address   string    `json:"address"`
-	Action    string    `json:"action"`
-	Namespace string    `json:"namespace"`
-	Subject   string    `json:"subject"`
-	Detail    string    `json:"detail"`
+	Address   string    `json:"address"`   // where the call came from
+	Action    string    `json:"action"`    // what was done, such as `token revoked`
+	Namespace string    `json:"namespace"` // empty for a change of the cluster
+	Subject   string    `json:"subject"`   // what was changed
+	Detail    string    `json:"detail"`    // more about the change; may be empty
 }
 
 // NewChangesCommand returns the command that shows who changed what.
@@ -32,10 +32,10 @@ func NewChangesCommand(a *cli.App) *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "changes",
-		Short: "Show who changed specifications, models, settings, nodes and tokens",
-		Long: `Show who changed specifications, models and reviews of the namespace, newest
-first; with --all also settings, nodes, tokens and other namespaces. The
-records stay when what they are about is deleted.`,
+		Short: "Show the audit log: who changed specifications, models, settings, nodes and tokens",
+		Long: `Show the audit log: who changed specifications, models and reviews of the
+namespace, newest first; with --all also settings, nodes, tokens and other
+namespaces. The records stay when what they are about is deleted.`,
 		Example: "  spex changes --all --since 168h",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -19,7 +19,7 @@ import (
 func NewTokenCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "token COMMAND",
-		Short: "Manage who may call the cluster",
+		Short: "Manage the tokens and roles for authentication",
 		Long: `Manage the tokens with which people and programs call a cluster that runs with
 --auth on. Commands read their own token from the file of SPEX_TOKEN_FILE, or
 from SPEX_TOKEN.`,
@@ -37,7 +37,7 @@ func newTokenGenerateCommand(a *cli.App) *cobra.Command {
 			var random [auth.RandomBytes]byte
 			_, _ = rand.Read(random[:]) // never fails
 			text, _ := auth.NewToken(random)
-			return a.Emit(map[string]string{"token": text}, func(w io.Writer, _ cli.Painter) { cli.Printf(w, "%s\n", text) })
+			return a.Emit(generatedJSON{Token: text}, func(w io.Writer, _ cli.Painter) { cli.Printf(w, "%s\n", text) })
 		},
 	}
 }
@@ -80,10 +80,7 @@ writer, owner, operator and admin; the last two need no namespace.`,
 				if err != nil {
 					return err
 				}
-				out := struct {
-					tokenJSON
-					Token string `json:"token,omitempty"`
-				}{tokenOf(resp.GetInfo()), resp.GetToken()}
+				out := createdJSON{tokenOf(resp.GetInfo()), resp.GetToken()}
 				return a.Emit(out, func(w io.Writer, _ cli.Painter) {
 					if out.Token == "" {
 						cli.Printf(w, "callers with the certificate %s have %s\n", out.Name, auth.FormatGrants(resp.GetInfo().GetGrants()))
@@ -107,12 +104,36 @@ writer, owner, operator and admin; the last two need no namespace.`,
 
 // tokenJSON is a token in JSON, without its secret.
 type tokenJSON struct {
-	ID        string     `json:"id"`
-	Name      string     `json:"name"`
-	Grants    []string   `json:"grants"`
-	CreatedAt time.Time  `json:"created_at"`
-	CreatedBy string     `json:"created_by"`
-	ExpiresAt *time.Time `json:"expires_at,omitempty"`
+	ID        string     `json:"id"`                   // the argument of `spex token revoke`
+	Name      string     `json:"name"`                 // its holder
+	Grants    []string   `json:"grants"`               // such as `writer:shop`
+	CreatedAt time.Time  `json:"created_at"`           // when it was created
+	CreatedBy string     `json:"created_by"`           // who created it
+	ExpiresAt *time.Time `json:"expires_at,omitempty"` // absent if it never expires
+}
+
+// generatedJSON is the result of spex token generate.
+type generatedJSON struct {
+	Token string `json:"token"` // the secret
+}
+
+// createdJSON is the result of spex token create.
+type createdJSON struct {
+	tokenJSON
+	Token string `json:"token,omitempty"` // the secret; absent with `--certificate`
+}
+
+// revokedJSON is the result of spex token revoke.
+type revokedJSON struct {
+	ID      string `json:"id"`      // the id of the token
+	Revoked bool   `json:"revoked"` // always true: the command fails if there is no such token
+}
+
+// callerJSON is the result of spex token whoami.
+type callerJSON struct {
+	Grants    []string `json:"grants"` // such as `writer:shop`
+	Open      bool     `json:"open"`   // the server admits every caller
+	Principal string   `json:"principal"`
 }
 
 func tokenOf(t *spexv1.TokenInfo) tokenJSON {
@@ -151,8 +172,8 @@ func newTokenListCommand(a *cli.App) *cobra.Command {
 func newTokenRevokeCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke ID",
-		Short: "End a token, or the grants of a certificate",
-		Long: `End a token, or the grants of a certificate. 'spex token list' shows the ids.
+		Short: "Revoke a token, or the grants of a certificate",
+		Long: `Revoke a token, or the grants of a certificate. 'spex token list' shows the ids.
 Streams and watches of its holder end within a minute.`,
 		Args: cli.ExactArgs("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -164,7 +185,7 @@ Streams and watches of its holder end within a minute.`,
 				if !resp.GetRevoked() {
 					return fmt.Errorf("there is no token %s: 'spex token list' shows the ids", args[0])
 				}
-				return a.Emit(map[string]any{"id": args[0], "revoked": true}, func(w io.Writer, _ cli.Painter) { cli.Printf(w, "revoked %s\n", args[0]) })
+				return a.Emit(revokedJSON{ID: args[0], Revoked: true}, func(w io.Writer, _ cli.Painter) { cli.Printf(w, "revoked %s\n", args[0]) })
 			})
 		},
 	}
@@ -181,7 +202,7 @@ func newTokenWhoamiCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				out := map[string]any{"principal": resp.GetPrincipal(), "grants": tokenOf(&spexv1.TokenInfo{Grants: resp.GetGrants()}).Grants, "open": resp.GetOpen()}
+				out := callerJSON{Principal: resp.GetPrincipal(), Grants: tokenOf(&spexv1.TokenInfo{Grants: resp.GetGrants()}).Grants, Open: resp.GetOpen()}
 				return a.Emit(out, func(w io.Writer, _ cli.Painter) {
 					if resp.GetOpen() {
 						cli.Printf(w, "%s: the server admits every caller\n", resp.GetPrincipal())

@@ -17,17 +17,16 @@ import (
 
 // ResultJSON is a backup in JSON.
 type ResultJSON struct {
-	Path         string    `json:"path"`
-	ClusterName  string    `json:"cluster_name"`
-	BeganAt      time.Time `json:"began_at"`
-	EndedAt      time.Time `json:"ended_at"`
-	FeatureLevel uint32    `json:"feature_level"`
-	Shards       int       `json:"shards"`
-	Instances    uint64    `json:"instances"`
-	Bytes        int64     `json:"bytes"`
-	Digest       string    `json:"digest"`
-	// Removed has the paths of older backups that --keep removed.
-	Removed []string `json:"removed,omitempty"`
+	Path         string    `json:"path"`              // the folder of the backup
+	ClusterName  string    `json:"cluster_name"`      // the cluster that it comes from
+	BeganAt      time.Time `json:"began_at"`          // it has everything that was acknowledged before this time
+	EndedAt      time.Time `json:"ended_at"`          // when it was complete
+	FeatureLevel uint32    `json:"feature_level"`     // the feature level of that cluster
+	Shards       int       `json:"shards"`            // the number of its shards
+	Instances    uint64    `json:"instances"`         // the number of instances
+	Bytes        int64     `json:"bytes"`             // the size
+	Digest       string    `json:"digest"`            // a hash of all instances, histories and requests, whatever the shards
+	Removed      []string  `json:"removed,omitempty"` // the older backups that `create --keep` removed
 }
 
 func toJSON(s backup.Store, name string, m *backup.Manifest) ResultJSON {

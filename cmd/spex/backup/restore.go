@@ -13,8 +13,7 @@ import (
 // RestoreJSON is the result of a restore.
 type RestoreJSON struct {
 	ResultJSON
-	// Cancelled is set if an unfinished restore was dropped.
-	Cancelled bool `json:"cancelled,omitempty"`
+	Cancelled bool `json:"cancelled,omitempty"` // `--cancel` has dropped an unfinished restore
 }
 
 // NewRestoreCommand returns the command spex restore.

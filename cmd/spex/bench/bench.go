@@ -51,8 +51,8 @@ func NewCommand(a *cli.App) *cobra.Command {
 	f := flags{duration: 10 * time.Second}
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure how many transitions per second the cluster acknowledges",
-		Long: `Measure how many transitions per second the cluster acknowledges, the time from
+		Short: "Measure the throughput and latency of a cluster",
+		Long: `Measure how many transitions per second the cluster acknowledges, the latency from
 sending one to its acknowledgement, and the processor time that one takes.
 
 The command applies a specification of its own, ` + specName + `, begins --instances
@@ -60,8 +60,8 @@ instances of it, and keeps --concurrency steps or requests in flight. Afterwards
 deletes the instances. With several --addr the requests go to all of them in turn.
 --mode chooses how a program would send the steps:
 
-  calls   calls that wait for their answers, each with one step
-  batch   calls that wait for their answers, each with --batch steps
+  calls   calls that wait for their responses, each with one step
+  batch   calls that wait for their responses, each with --batch steps
   async   calls that do not wait; their times are how long the program is held up
   stream  streams; give more --instances than --concurrency, since the steps of one
           instance wait for each other

@@ -10,22 +10,20 @@ import (
 
 // ResultJSON is the result of bench.
 type ResultJSON struct {
-	Transitions          int64   `json:"transitions"`
-	TransitionsPerSecond float64 `json:"transitions_per_second"`
-	P50Millis            float64 `json:"p50_ms"`
-	P99Millis            float64 `json:"p99_ms"`
-	MaxMillis            float64 `json:"max_ms"`
-	Errors               int64   `json:"errors"`
+	Transitions          int64   `json:"transitions"`            // acknowledged transitions
+	TransitionsPerSecond float64 `json:"transitions_per_second"` // the throughput
+	P50Millis            float64 `json:"p50_ms"`                 // median latency, exact to 1/64; with `--mode async`, how long a call blocked
+	P99Millis            float64 `json:"p99_ms"`                 // its 99th percentile
+	MaxMillis            float64 `json:"max_ms"`                 // its maximum
+	Errors               int64   `json:"errors"`                 // requests that failed after all retries
 	Seconds              float64 `json:"seconds"`
-	Mode                 string  `json:"mode"`
-	Concurrency          int     `json:"concurrency"`
-	Instances            int     `json:"instances"`
-	Batch                int     `json:"batch"`
-	// ClientMicros and ServerMicros are processor time for each step.
-	ClientMicros float64 `json:"client_cpu_us"`
-	ServerMicros float64 `json:"server_cpu_us"`
-	// Servers is how many servers ServerMicros adds up.
-	Servers int `json:"servers_measured"`
+	Mode                 string  `json:"mode"`             // how the transitions were sent
+	Concurrency          int     `json:"concurrency"`      // how many were in flight
+	Instances            int     `json:"instances"`        // instances that took them
+	Batch                int     `json:"batch"`            // transitions in each request
+	ClientMicros         float64 `json:"client_cpu_us"`    // processor time of this command for each transition; 0 if unknown
+	ServerMicros         float64 `json:"server_cpu_us"`    // the same of all measured servers together
+	Servers              int     `json:"servers_measured"` // how many servers on this machine were measured
 }
 
 // result describes a run that took a time by the clock, between two readings of the processor time.

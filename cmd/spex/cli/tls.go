@@ -14,8 +14,8 @@ const SystemCA = "system"
 // tlsFlags adds the flags for connections with TLS.
 func (a *App) tlsFlags(f *pflag.FlagSet) {
 	t := &a.Options.tls
-	f.StringVar(&t.CA, "ca", "", "connect with TLS, and trust the authorities in this PEM `file`; "+SystemCA+": those of this machine (env SPEX_CA)")
-	f.StringVar(&t.Cert, "cert", "", "PEM `file` with the certificate of this client (env SPEX_CERT)")
+	f.StringVar(&t.CA, "ca", "", "connect with TLS, and trust the certificate authorities in this PEM `file`; "+SystemCA+": those of this machine (env SPEX_CA)")
+	f.StringVar(&t.Cert, "cert", "", "PEM `file` with the certificate of this client, for mTLS (env SPEX_CERT)")
 	f.StringVar(&t.Key, "key", "", "PEM `file` with the private key of --cert (env SPEX_KEY)")
 	f.StringVar(&t.ServerName, "server-name", "", "`name` that the certificates of the servers have, if it is not the host of --addr (env SPEX_SERVER_NAME)")
 }

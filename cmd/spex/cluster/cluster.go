@@ -34,7 +34,7 @@ their leader, term, applied index, and how many entries each replica lags behind
 
 --state-hash makes every replica compute a hash of its state, which costs a walk
 over all of it. Replicas with the same index must have the same hash.
-A replica that has not answered in time is shown as unreachable: give a longer
+A replica that has not responded in time is shown as unreachable: give a longer
 --timeout where states are large.
 
 With --check the exit status is 1 when the cluster is not healthy, for example for a

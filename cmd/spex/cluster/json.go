@@ -11,70 +11,64 @@ import (
 
 // StatusJSON is the answer of cluster status.
 type StatusJSON struct {
-	ClusterID     string      `json:"cluster_id"`
-	ClusterName   string      `json:"cluster_name"`
-	NodeID        string      `json:"node_id"`
-	FeatureLevel  uint32      `json:"feature_level"`
-	ReplicasAsked uint32      `json:"replicas_asked"`
-	Paused        bool        `json:"placement_paused"`
-	Healthy       bool        `json:"healthy"`
-	Problems      []string    `json:"problems"`
-	Nodes         []nodeJSON  `json:"nodes"`
-	Catalog       shardJSON   `json:"catalog"`
-	Shards        []shardJSON `json:"shards"`
+	ClusterID     string      `json:"cluster_id"`       // created once, when the cluster forms
+	ClusterName   string      `json:"cluster_name"`     // the value of `--cluster`
+	NodeID        string      `json:"node_id"`          // the node that responded
+	FeatureLevel  uint32      `json:"feature_level"`    // the feature level that the cluster uses
+	ReplicasAsked uint32      `json:"replicas_asked"`   // replicas that each shard should have
+	Paused        bool        `json:"placement_paused"` // replicas and leaders stay where they are
+	Healthy       bool        `json:"healthy"`          // all nodes respond; all groups have a leader and their replicas, and agree on their state
+	Problems      []string    `json:"problems"`         // why it is not healthy, a sentence each
+	Nodes         []nodeJSON  `json:"nodes"`            // the members
+	Catalog       shardJSON   `json:"catalog"`          // the group with id 0
+	Shards        []shardJSON `json:"shards"`           // sorted by id, from 1
 }
 
 // nodeJSON is one node of the cluster.
 type nodeJSON struct {
-	ID            string `json:"id"`
-	Name          string `json:"name"`
-	ClientAddress string `json:"client_address"`
-	PeerAddress   string `json:"peer_address"`
-	State         string `json:"state"`
-	Gossip        string `json:"gossip"`
-	Reachable     bool   `json:"reachable"`
-	Version       string `json:"version"`
-	Replicas      uint32 `json:"replicas"`
-	Leaders       uint32 `json:"leaders"`
-	CatalogVoter  bool   `json:"catalog_voter"`
-	// ClockOffset is how far the clock of the node is ahead of the median, and null if the node could
-	// not measure it.
-	ClockOffset *string  `json:"clock_offset"`
-	Alarms      []string `json:"alarms"`
-	// Space is absent if the node does not report it.
-	Space *spaceJSON `json:"space,omitempty"`
-	// Memory is absent if the node does not report it.
-	Memory *memoryJSON `json:"memory,omitempty"`
-	// Notifications is absent if the node has no receiver.
-	Notifications *notifyJSON `json:"notifications,omitempty"`
+	ID            string      `json:"id"`                      // the id of the node
+	Name          string      `json:"name"`                    // its name
+	ClientAddress string      `json:"client_address"`          // where clients reach it
+	PeerAddress   string      `json:"peer_address"`            // where nodes reach it
+	State         string      `json:"state"`                   // `active`, `draining`, `decommissioning` or `removed`
+	Gossip        string      `json:"gossip"`                  // `alive`, `dead`, `left` or `unknown`
+	Reachable     bool        `json:"reachable"`               // it responded
+	Version       string      `json:"version"`                 // its release
+	Replicas      uint32      `json:"replicas"`                // how many replicas it has
+	Leaders       uint32      `json:"leaders"`                 // how many of them lead
+	CatalogVoter  bool        `json:"catalog_voter"`           // it votes in the catalog
+	ClockOffset   *string     `json:"clock_offset"`            // clock skew: the duration by which it is ahead of the median, if measured
+	Alarms        []string    `json:"alarms"`                  // problems that it reports about itself, a sentence each
+	Space         *spaceJSON  `json:"space,omitempty"`         // if it measures its disk
+	Memory        *memoryJSON `json:"memory,omitempty"`        // if it knows its limit
+	Notifications *notifyJSON `json:"notifications,omitempty"` // if it has a receiver
 }
 
 // shardJSON is one Raft group; id 0 is the catalog.
 type shardJSON struct {
-	ID         uint32 `json:"id"`
-	Leader     string `json:"leader"`
-	LeaderName string `json:"leader_name"`
-	Term       uint64 `json:"term"`
-	Formed     bool   `json:"formed"`
-	Instances  uint64 `json:"instances"`
-	Awaiting   uint64 `json:"awaiting"`
-	// FailureTolerance is null if no node knows the configuration.
-	FailureTolerance *int32        `json:"failure_tolerance"`
-	Replicas         []replicaJSON `json:"replicas"`
+	ID               uint32        `json:"id"`          // 0 is the catalog
+	Leader           string        `json:"leader"`      // the id of the leader; empty if there is none
+	LeaderName       string        `json:"leader_name"` // its name
+	Term             uint64        `json:"term"`        // the newest term
+	Formed           bool          `json:"formed"`      // the group has been formed
+	Instances        uint64        `json:"instances"`   // the number of instances
+	Awaiting         uint64        `json:"awaiting"`
+	FailureTolerance *int32        `json:"failure_tolerance"` // voters that may fail before writes stop; negative if they have; null if unknown
+	Replicas         []replicaJSON `json:"replicas"`          // its replicas
 }
 
 // replicaJSON is one member of a Raft group.
 type replicaJSON struct {
 	NodeID         string `json:"node_id"`
 	NodeName       string `json:"node_name"`
-	State          string `json:"state"`
-	Voter          bool   `json:"voter"`
-	AppliedIndex   uint64 `json:"applied_index"`
-	CommitIndex    uint64 `json:"commit_index"`
-	Lag            uint64 `json:"lag"`
-	StateHash      string `json:"state_hash"`
-	StateHashIndex uint64 `json:"state_hash_index"`
-	Error          string `json:"error"`
+	State          string `json:"state"`            // `leader`, `follower`, `candidate`, `halted`, `refused`, `shutdown`, `missing`, `unreachable`
+	Voter          bool   `json:"voter"`            // it has a vote
+	AppliedIndex   uint64 `json:"applied_index"`    // the last entry that it has applied
+	CommitIndex    uint64 `json:"commit_index"`     // the last entry that it knows as committed
+	Lag            uint64 `json:"lag"`              // entries behind the leader's commit index
+	StateHash      string `json:"state_hash"`       // with `--state-hash`, the hash of its state
+	StateHashIndex uint64 `json:"state_hash_index"` // the log index of that state
+	Error          string `json:"error"`            // what is wrong with it, or empty
 }
 
 func statusToJSON(s *spexv1.GetStatusResponse) StatusJSON {

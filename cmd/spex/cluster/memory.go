@@ -9,10 +9,9 @@ import (
 
 // memoryJSON is the memory that the process of a node may use.
 type memoryJSON struct {
-	// Level is ok, low, stop or full.
-	Level      string `json:"level"`
-	FreeBytes  uint64 `json:"free_bytes"`
-	TotalBytes uint64 `json:"total_bytes"`
+	Level      string `json:"level"`       // `ok`, `low`, `stop` or `full`
+	FreeBytes  uint64 `json:"free_bytes"`  // free memory
+	TotalBytes uint64 `json:"total_bytes"` // the limit
 }
 
 // memoryToJSON returns nil for a node that does not watch its memory.

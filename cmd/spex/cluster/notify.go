@@ -13,14 +13,13 @@ import (
 
 // notifyJSON states how a node tells a receiver about deviations and timeouts.
 type notifyJSON struct {
-	Receiver string `json:"receiver"`
-	Sending  bool   `json:"sending"`
-	// The times are null if there was no such thing.
-	LastSuccess  *time.Time `json:"last_success"`
-	LastFailure  *time.Time `json:"last_failure"`
-	LastError    string     `json:"last_error"`
-	Waiting      uint32     `json:"waiting"`
-	WaitingSince *time.Time `json:"waiting_since"`
+	Receiver     string     `json:"receiver"`      // the host of the receiver
+	Sending      bool       `json:"sending"`       // this node is the one that sends
+	LastSuccess  *time.Time `json:"last_success"`  // when the receiver last accepted a message
+	LastFailure  *time.Time `json:"last_failure"`  // when an attempt last failed
+	LastError    string     `json:"last_error"`    // why it failed
+	Waiting      uint32     `json:"waiting"`       // messages that wait
+	WaitingSince *time.Time `json:"waiting_since"` // since when
 }
 
 // notifyToJSON returns nil for a node without a receiver.

@@ -90,14 +90,14 @@ func newClusterRemoveCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Replace a lost node at once, and forget it",
-		Long: `Declare that NODE, an id or a name, is lost for good: the cluster replaces its replicas
+		Long: `Declare that NODE, an id or a name, is lost permanently: the cluster replaces its replicas
 on other nodes at once, and forgets the node. Without this command the cluster replaces
 them only after the node has been silent for the time that 'spex cluster placement' shows,
 and the node can still come back.
 
 The cluster never lets a removed node in again: delete its data directory before you
 start a server there, which then joins as a new node. The command does not remove a node
-that still answers; use 'spex cluster decommission' for that.
+that still responds; use 'spex cluster decommission' for that.
 
 The command does not repair a shard that has lost the majority of its replicas: such a
 shard stays as it is.`,
@@ -174,7 +174,7 @@ func newClusterPauseCommand(a *cli.App) *cobra.Command {
 		Long: `Keep the cluster from moving replicas and leaders until 'spex cluster resume': nodes
 that join get no replicas, lost nodes are not replaced, and drains and decommissions
 stand still. The cluster still finishes a change that has begun in a group. Elections
-after failures go on.`,
+after failures continue.`,
 	})
 }
 

@@ -146,26 +146,26 @@ func planKindName(k spexv1.PlanKind) string {
 type PlanJSON struct {
 	Paused    bool             `json:"paused"`
 	DeadAfter string           `json:"dead_after"`
-	Replicas  uint32           `json:"replicas"`
-	Running   []planChangeJSON `json:"running"`
-	Next      []planChangeJSON `json:"next"`
-	Steps     []planChangeJSON `json:"steps"`
-	Waiting   []planWaitJSON   `json:"waiting"`
+	Replicas  uint32           `json:"replicas"` // replicas that each shard should have
+	Running   []planChangeJSON `json:"running"`  // changes in progress
+	Next      []planChangeJSON `json:"next"`     // the next changes, according to the present state
+	Steps     []planChangeJSON `json:"steps"`    // all changes that are left, if each succeeds and nothing else happens
+	Waiting   []planWaitJSON   `json:"waiting"`  // changes that cannot happen yet
 }
 
 type planChangeJSON struct {
 	Shard    uint32 `json:"shard"`
-	Kind     string `json:"kind"`
+	Kind     string `json:"kind"` // `place`, `add`, `promote`, `demote`, `transfer`, `remove`, `unplace` or `remove-node`
 	NodeID   string `json:"node_id"`
 	NodeName string `json:"node_name"`
-	FromID   string `json:"from_id"`
-	FromName string `json:"from_name"`
+	FromID   string `json:"from_id"`   // for a transfer, the present leader; else empty
+	FromName string `json:"from_name"` // its name
 	Why      string `json:"why"`
 }
 
 type planWaitJSON struct {
 	Shard    uint32 `json:"shard"`
-	NodeID   string `json:"node_id"`
+	NodeID   string `json:"node_id"` // the node that the change waits for; may be empty
 	NodeName string `json:"node_name"`
 	Why      string `json:"why"`
 }
@@ -174,17 +174,16 @@ type planWaitJSON struct {
 type NodeChangeJSON struct {
 	NodeID   string `json:"node_id"`
 	NodeName string `json:"node_name"`
-	State    string `json:"state"`
+	State    string `json:"state"` // its state, as in `spex cluster status`
 	Changed  bool   `json:"changed"`
-	// Done is present only with --wait.
-	Done *bool `json:"done,omitempty"`
+	Done     *bool  `json:"done,omitempty"` // only with `--wait`, and then true
 }
 
 // TransferJSON is the document of cluster transfer.
 type TransferJSON struct {
 	Shard uint32 `json:"shard"`
-	From  string `json:"from"`
-	To    string `json:"to"`
+	From  string `json:"from"` // the id of the leader before
+	To    string `json:"to"`   // the id of the leader now; the same if nothing changed
 }
 
 // PauseJSON is the document of cluster pause and resume.
@@ -195,7 +194,7 @@ type PauseJSON struct {
 
 // PlacementJSON is the document of cluster placement.
 type PlacementJSON struct {
-	Replicas  uint32 `json:"replicas"`
+	Replicas  uint32 `json:"replicas"` // replicas that each shard should have
 	DeadAfter string `json:"dead_after"`
 	Paused    bool   `json:"paused"`
 	Changed   bool   `json:"changed"`

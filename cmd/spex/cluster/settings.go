@@ -158,16 +158,16 @@ func drawSettings(w io.Writer, p cli.Painter, s *spexv1.GetSettingsResponse) {
 
 // SettingsJSON is the document of `spex cluster settings`.
 type SettingsJSON struct {
-	Settings settingsValuesJSON `json:"settings"`
-	Defaults settingsValuesJSON `json:"defaults"`
+	Settings settingsValuesJSON `json:"settings"` // the values in force, after `--set` and `--reset`
+	Defaults settingsValuesJSON `json:"defaults"` // the values that `--reset` restores
 	Changed  bool               `json:"changed"`
 }
 
 type settingsValuesJSON struct {
-	ReportRetention uint64 `json:"report_retention"`
-	RequestWindow   string `json:"request_window"`
-	Tombstones      uint64 `json:"tombstones"`
-	SpecVersions    uint64 `json:"spec_versions"`
+	ReportRetention uint64 `json:"report_retention"` // reports of each class that a shard keeps
+	RequestWindow   string `json:"request_window"`   // the duration for which request ids are remembered
+	Tombstones      uint64 `json:"tombstones"`       // tombstones that a shard keeps
+	SpecVersions    uint64 `json:"spec_versions"`    // versions of a specification that are kept
 }
 
 func settingsToJSON(s *spexv1.ClusterSettings) settingsValuesJSON {

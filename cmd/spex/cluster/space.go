@@ -9,12 +9,11 @@ import (
 
 // spaceJSON is the space on the disk of a node.
 type spaceJSON struct {
-	// Level is ok, low or stop.
-	Level       string `json:"level"`
-	FreeBytes   uint64 `json:"free_bytes"`
-	TotalBytes  uint64 `json:"total_bytes"`
-	FreeInodes  uint64 `json:"free_inodes"`
-	TotalInodes uint64 `json:"total_inodes"`
+	Level       string `json:"level"`        // `ok`, `low` or `stop`
+	FreeBytes   uint64 `json:"free_bytes"`   // free space
+	TotalBytes  uint64 `json:"total_bytes"`  // the size of the file system
+	FreeInodes  uint64 `json:"free_inodes"`  // free inodes
+	TotalInodes uint64 `json:"total_inodes"` // all inodes
 }
 
 // spaceToJSON returns nil for a node that does not watch its disk.

@@ -15,25 +15,21 @@ import (
 
 // UpgradeJSON is the document of `spex cluster upgrade`.
 type UpgradeJSON struct {
-	// Releases has the names of the nodes by the release that they run.
-	Releases map[string][]string `json:"releases"`
-	// FeatureLevel is that of the cluster, KnownLevel that of the node that answered.
-	FeatureLevel uint32 `json:"feature_level"`
-	KnownLevel   uint32 `json:"known_level"`
-	// Finished is set if the cluster uses everything that the node that answered knows.
-	Finished bool `json:"finished"`
-	// Changed is set if this command has finished the upgrade.
-	Changed bool `json:"changed"`
+	Releases     map[string][]string `json:"releases"`      // the names of the nodes, by the release that they run
+	FeatureLevel uint32              `json:"feature_level"` // the feature level that the cluster uses
+	KnownLevel   uint32              `json:"known_level"`   // the highest one that the responding node supports
+	Finished     bool                `json:"finished"`      // the cluster uses that level
+	Changed      bool                `json:"changed"`       // this call finished the upgrade
 }
 
 func newClusterUpgradeCommand(a *cli.App) *cobra.Command {
 	var finish bool
 	cmd := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Show whether an upgrade is finished, and finish it",
+		Short: "Show whether a rolling upgrade is finished, and finish it",
 		Long: `Show which releases the nodes run, and whether the cluster still keeps to what the earlier
 release knows. It does so until every node runs the new release, and, if the servers run
-with --hold-upgrades, until 'spex cluster upgrade --finish'. Until then you can go back: stop
+with --hold-upgrades, until 'spex cluster upgrade --finish'. Until then you can roll back: stop
 the nodes one after another, and start the earlier release on the same data.`,
 		Example: `  spex cluster upgrade
   spex cluster upgrade --finish`,
@@ -66,7 +62,7 @@ the nodes one after another, and start the earlier release on the same data.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&finish, "finish", false, "use everything that the new release knows; there is no way back to the earlier one")
+	cmd.Flags().BoolVar(&finish, "finish", false, "use everything that the new release knows; no rollback is possible afterwards")
 	return cmd
 }
 

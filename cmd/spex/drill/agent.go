@@ -93,7 +93,7 @@ Anyone who knows the token can do all of this. The agent listens on loopback unl
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.listen, "listen", defaultAgentAddr, "`host:port` for the drill")
+	fl.StringVar(&f.listen, "listen", defaultAgentAddr, "`host:port` for the drill; change it if a server on this machine has its metrics at this port")
 	fl.StringVar(&f.tokenFile, "token-file", "", "`file` with the token, "+strconv.Itoa(minToken)+" characters or more (or env "+drillTokenEnv+")")
 	fl.IntVar(&f.pid, "pid", 0, "process `id`; without shell commands, it allows only pauses")
 	fl.StringVar(&f.pidFile, "pid-file", "", "`file` with the process id, read each time")

@@ -58,7 +58,7 @@ func NewCommand(a *cli.App, describe describer) *cobra.Command {
 		Long: `Break nodes and services under load, and check whether Spex keeps its promises.
 
 Clients begin, advance, read, list and delete instances of their own specification,
-` + drill.DefaultSpec + `, and record every answer. Meanwhile nodes are killed, paused or
+` + drill.DefaultSpec + `, and record every response. Meanwhile nodes are killed, paused or
 isolated, one at a time: by agents that run on their machines (--agent), by you at this
 terminal (--ask), or in a cluster that the command starts for the purpose (--dev).
 Without any of these flags nothing is broken, and the clients run for --duration.
@@ -67,8 +67,8 @@ If no node of the cluster has the name of an agent, that agent breaks a service 
 For each fault the report lists which of your instances deviated from their specification,
 from the beginning of the fault until --settle after everything ran again.
 
-At the end the drill reads everything and compares it with the answers: no acknowledged
-step may be lost, doubled or out of place, no read may be stale, and the answers about
+At the end the drill reads everything and compares it with the responses: no acknowledged
+step may be lost, doubled or out of place, no read may be stale, and the responses about
 each instance must have an order in which all of them are right. The exit status is 1
 when Spex has broken one of these promises. It is 3 when no promise is broken and the
 drill did not run as asked, for example because a fault could not be made; the report
@@ -109,7 +109,7 @@ undone.`,
 	fl.IntVar(&f.clients, "clients", drill.DefaultClients, "`number` of clients of a group")
 	fl.Uint64Var(&f.seed, "seed", 0, "`number` that decides what the clients do and which nodes are broken; default: a random one")
 	fl.StringVar(&f.html, "html", "", "`file` for a picture of the broken instances, or of some others if none is broken")
-	fl.StringVar(&f.history, "history", "", "`file` for every call and answer, as JSON")
+	fl.StringVar(&f.history, "history", "", "`file` for every call and response, as JSON")
 	fl.BoolVar(&f.keep, "keep", false, "do not delete the instances afterwards")
 	fl.BoolVar(&f.compare, "compare", true, "compare the states of all replicas at the end, which costs a walk over all of them")
 	cli.DurationVar(fl, &f.patience, "patience", time.Minute, "`time` that the cluster may take to be whole again, after a fault and at the end")

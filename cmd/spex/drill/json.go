@@ -9,85 +9,82 @@ import (
 
 // ReportJSON is the report of a drill.
 type ReportJSON struct {
-	OK         bool                 `json:"ok"`
-	Incomplete *string              `json:"incomplete"`
-	Seed       uint64               `json:"seed"`
-	Started    string               `json:"started"`
-	DurationMS float64              `json:"duration_ms"`
-	Counts     drillCountsJSON      `json:"counts"`
-	P50Millis  float64              `json:"p50_ms"`
-	P99Millis  float64              `json:"p99_ms"`
-	MaxMillis  float64              `json:"max_ms"`
-	Faults     []drillFaultJSON     `json:"faults"`
-	Outages    []drillOutageJSON    `json:"outages"`
-	Checks     []string             `json:"checks"`
-	Linearized int                  `json:"linearized"`
-	Undecided  int                  `json:"undecided"`
-	Violations []drillViolationJSON `json:"violations"`
-	// Outside are the deviations of other instances outside the windows of all faults, and null if the
-	// drill did not watch for them. Missing states why some deviations may be missing.
-	Outside *drillFoundJSON `json:"deviations_outside"`
-	Missing *string         `json:"deviations_missing"`
+	OK         bool                 `json:"ok"`                 // no promise is broken
+	Incomplete *string              `json:"incomplete"`         // why the drill was not held as asked
+	Seed       uint64               `json:"seed"`               // for `--seed`; up to 2^64
+	Started    string               `json:"started"`            // the time of the first call
+	DurationMS float64              `json:"duration_ms"`        // how long the drill sent calls
+	Counts     drillCountsJSON      `json:"counts"`             // the workload
+	P50Millis  float64              `json:"p50_ms"`             // median latency of acknowledged writes
+	P99Millis  float64              `json:"p99_ms"`             // its 99th percentile
+	MaxMillis  float64              `json:"max_ms"`             // its maximum
+	Faults     []drillFaultJSON     `json:"faults"`             // the faults, in order
+	Outages    []drillOutageJSON    `json:"outages"`            // the outages by kind of fault
+	Checks     []string             `json:"checks"`             // the names of the checks
+	Linearized int                  `json:"linearized"`         // instances whose calls were checked for an order
+	Undecided  int                  `json:"undecided"`          // instances whose check took too long
+	Violations []drillViolationJSON `json:"violations"`         // the broken promises
+	Outside    *drillFoundJSON      `json:"deviations_outside"` // those outside the windows of all faults; null if not watched
+	Missing    *string              `json:"deviations_missing"` // why some deviations may be missing
 }
 
 type drillCountsJSON struct {
-	Operations   int `json:"operations"`
-	Instances    int `json:"instances"`
-	Acknowledged int `json:"acknowledged"`
-	Refused      int `json:"refused"`
-	Unknown      int `json:"unknown"`
-	Unresolved   int `json:"unresolved"`
-	Retries      int `json:"retries"`
+	Operations   int `json:"operations"`   // calls; a listing counts once for each instance in it
+	Instances    int `json:"instances"`    // instances of the drill
+	Acknowledged int `json:"acknowledged"` // acknowledged writes
+	Refused      int `json:"refused"`      // calls that certainly changed nothing
+	Unknown      int `json:"unknown"`      // writes with an unknown outcome
+	Unresolved   int `json:"unresolved"`   // requests whose outcome never became known
+	Retries      int `json:"retries"`      // calls with the request id of an earlier one
 }
 
 type drillFaultJSON struct {
-	Kind         string   `json:"kind"`
-	Node         string   `json:"node"`
-	Leaderships  int      `json:"leaderships"`
-	BeginMillis  float64  `json:"begin_ms"`
-	EndMillis    float64  `json:"end_ms"`
-	WholeMillis  *float64 `json:"whole_ms"`
-	OutageMillis float64  `json:"outage_ms"`
-	Shard        uint32   `json:"shard"`
-	MedianMillis float64  `json:"median_ms"`
-	Open         bool     `json:"open"`
-	Error        *string  `json:"error"`
-	// Service is set when Node is the name of a service. Proof is what the agent saw of its process.
-	Service    bool            `json:"service"`
-	Proof      *string         `json:"proof"`
-	Deviations *drillFoundJSON `json:"deviations"`
+	Kind         string          `json:"kind"`        // the kind of fault
+	Node         string          `json:"node"`        // the node or service
+	Leaderships  int             `json:"leaderships"` // shards that the node led just before
+	BeginMillis  float64         `json:"begin_ms"`    // when the fault began
+	EndMillis    float64         `json:"end_ms"`      // when it ended
+	WholeMillis  *float64        `json:"whole_ms"`    // when every replica was up to date, or the service ran again
+	OutageMillis float64         `json:"outage_ms"`   // the longest time without an acknowledged write to a shard, up to the next fault
+	Shard        uint32          `json:"shard"`       // that shard
+	MedianMillis float64         `json:"median_ms"`   // the median of this time over all shards
+	Open         bool            `json:"open"`        // some shard had no further acknowledged write
+	Error        *string         `json:"error"`       // why the fault could not be caused or ended
+	Service      bool            `json:"service"`     // `node` names one of your services
+	Proof        *string         `json:"proof"`       // what the agent observed of the process
+	Deviations   *drillFoundJSON `json:"deviations"`  // those in the window of the fault; null if not watched, as with `--dev`
 }
 
 // drillFoundJSON has the first deviations of a period, and how many there were.
 type drillFoundJSON struct {
-	Count int                  `json:"count"`
-	First []drillDeviationJSON `json:"first"`
+	Count int                  `json:"count"` // how many there were
+	First []drillDeviationJSON `json:"first"` // the first 100
 }
 
 type drillDeviationJSON struct {
-	AtMillis  float64 `json:"at_ms"`
-	Kind      string  `json:"kind"`
+	AtMillis  float64 `json:"at_ms"` // when it happened
+	Kind      string  `json:"kind"`  // the kind of the report
 	Namespace string  `json:"namespace"`
 	Spec      string  `json:"spec"`
 	Instance  string  `json:"instance"`
 	Seq       uint64  `json:"seq"`
-	What      string  `json:"what"`
-	Why       *string `json:"why"`
+	What      string  `json:"what"` // what happened
+	Why       *string `json:"why"`  // why that is wrong
 }
 
 type drillOutageJSON struct {
-	Kind         string  `json:"kind"`
-	Rounds       int     `json:"rounds"`
-	MedianMillis float64 `json:"median_ms"`
-	P90Millis    float64 `json:"p90_ms"`
-	P99Millis    float64 `json:"p99_ms"`
-	MaxMillis    float64 `json:"max_ms"`
+	Kind         string  `json:"kind"`      // the kind of fault
+	Rounds       int     `json:"rounds"`    // how often it was made
+	MedianMillis float64 `json:"median_ms"` // the median outage
+	P90Millis    float64 `json:"p90_ms"`    // the 90th percentile
+	P99Millis    float64 `json:"p99_ms"`    // the 99th percentile
+	MaxMillis    float64 `json:"max_ms"`    // the longest
 }
 
 type drillViolationJSON struct {
-	Check    string  `json:"check"`
+	Check    string  `json:"check"` // the name of the check
 	Instance *string `json:"instance"`
-	Detail   string  `json:"detail"`
+	Detail   string  `json:"detail"` // what it found, human-readable
 }
 
 // inMillis returns a duration in milliseconds, with the precision of microseconds.

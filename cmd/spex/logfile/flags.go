@@ -15,7 +15,7 @@ import (
 
 // Help explains how logs are read, for the help of each command that reads them.
 const Help = `
-A log is CSV, an .xlsx workbook or XES, also packed with gzip or in a ZIP archive; - is
+A log is CSV, an .xlsx workbook or XES, also compressed with gzip or in a ZIP archive; - is
 standard input. The columns are found by their usual names; --case, --activity and
 --timestamp name others. How dates are written follows from the whole column. If no row
 shows whether the day or the month comes first, --time-format says it: d is the day, M the

@@ -26,18 +26,18 @@ type DeviationJSON struct {
 	Action         string           `json:"action"`
 	To             string           `json:"to"`
 	Explanation    string           `json:"explanation"`
-	AllowedActions []string         `json:"allowed_actions"`
-	Count          uint64           `json:"count"`
+	AllowedActions []string         `json:"allowed_actions"` // what the specification allows instead
+	Count          uint64           `json:"count"`           // how often instances took the step
 	FirstTime      time.Time        `json:"first_time"`
 	LastTime       time.Time        `json:"last_time"`
-	Occurrences    []OccurrenceJSON `json:"occurrences"`
+	Occurrences    []OccurrenceJSON `json:"occurrences"` // the newest of these steps
 }
 
 // OccurrenceJSON is a step that deviated.
 type OccurrenceJSON struct {
 	Instance string    `json:"instance"`
 	Seq      uint64    `json:"seq"`
-	Time     time.Time `json:"time"`
+	Time     time.Time `json:"time"` // when the step was stored
 }
 
 // NewDeviationCommand returns the command spex model deviation. parse reads a transition.
@@ -120,14 +120,11 @@ func drawDeviation(w io.Writer, p cli.Painter, d DeviationJSON) {
 
 // PreviewJSON is the result of spex model accept --dry-run.
 type PreviewJSON struct {
-	// Refusal is empty if the acceptance would succeed.
-	Refusal string `json:"refusal"`
-	// Before and After are the grades of the model.
-	Before string `json:"before"`
-	After  string `json:"after"`
-	// Steps deviated by the transitions so far. Instances are where one of them begins; null if counting took too long.
-	Steps     uint64  `json:"steps"`
-	Instances *uint64 `json:"instances"`
+	Refusal   string  `json:"refusal"`   // why the acceptance would fail, or empty
+	Before    string  `json:"before"`    // the grade of the model without the transitions
+	After     string  `json:"after"`     // its grade with them
+	Steps     uint64  `json:"steps"`     // steps that have deviated by the transitions so far
+	Instances *uint64 `json:"instances"` // instances that are where one of them begins; null if counting took too long
 }
 
 // Preview shows what an acceptance would change.

@@ -18,13 +18,13 @@ import (
 
 // Flags adds the flags of a server about notifications.
 func Flags(f *pflag.FlagSet, c *webhook.Config) {
-	f.StringVar(&c.URL, "notify-url", "", "`address` that is told over HTTP about deviations and timeouts; empty: nobody is told")
+	f.StringVar(&c.URL, "notify-url", "", "`address` of a webhook that is notified of deviations and timeouts; empty: none")
 	f.StringVar(&c.Format, "notify-format", format.CloudEvents, "`format` of the messages: "+strings.Join(format.Names(), ", "))
 	f.StringVar(&c.SecretFile, "notify-secret-file", "", "`file` with the secrets that sign the messages, one a line in base64; 'openssl rand -base64 32' makes one")
 	f.StringSliceVar(&c.Kinds, "notify-kinds", []string{digest.Deviation, digest.Timeout}, "`kinds` of messages: "+strings.Join(digest.Kinds(), ", "))
-	f.StringSliceVar(&c.Namespaces, "notify-namespaces", nil, "`names` of the namespaces to tell about; empty: all")
-	f.StringSliceVar(&c.Specs, "notify-specs", nil, "`names` of the specifications to tell about; empty: all")
-	cli.DurationVar(f, &c.Every, "notify-every", webhook.DefaultEvery, "`time` between messages about something that goes on")
+	f.StringSliceVar(&c.Namespaces, "notify-namespaces", nil, "`names` of the namespaces to notify about; empty: all")
+	f.StringSliceVar(&c.Specs, "notify-specs", nil, "`names` of the specifications to notify about; empty: all")
+	cli.DurationVar(f, &c.Every, "notify-every", webhook.DefaultEvery, "`time` between messages about something that continues")
 	f.StringVar(&c.Console, "notify-console", "", "`address` of the console, for links in the messages")
 }
 
@@ -40,7 +40,7 @@ func Check(c *webhook.Config) error {
 func NewCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "notify COMMAND",
-		Short: "Try the messages about deviations and timeouts",
+		Short: "Test the notifications about deviations and timeouts",
 		Long: `Try the messages that servers with --notify-url send about deviations and timeouts.
 'spex cluster status' shows whether the receiver accepts them.`,
 	}, newTestCommand(a))
@@ -48,12 +48,11 @@ func NewCommand(a *cli.App) *cobra.Command {
 
 // TestJSON is the result of a test message from one node.
 type TestJSON struct {
-	Node string `json:"node"`
-	ID   string `json:"id"`
-	// Receiver is the host of the receiver, empty if the node has none.
-	Receiver string `json:"receiver"`
-	OK       bool   `json:"ok"`
-	Error    string `json:"error"`
+	Node     string `json:"node"`     // the name of the node
+	ID       string `json:"id"`       // its id
+	Receiver string `json:"receiver"` // the host that it notifies; empty if it has no `--notify-url`
+	OK       bool   `json:"ok"`       // the receiver accepted the message
+	Error    string `json:"error"`    // why it did not
 }
 
 func newTestCommand(a *cli.App) *cobra.Command {
