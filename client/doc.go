@@ -4,11 +4,10 @@
 // A specification states what the instances of a program may do. The program stores it with
 // ApplyYAML, begins instances with Init, and reports their steps with Transition.
 //
-// A Client has the addresses of any number of nodes and talks to one node at a time, since
-// every node forwards requests to the leader. When a node fails or hangs, the client continues
-// with the next one. Every write carries a request id, which the client generates unless the
-// caller gives one. Every retry carries the same request id, so that the cluster applies a step
-// once however often the client sends it.
+// A Client needs the addresses of some nodes. It learns which node leads each shard, and sends
+// steps on one stream to each leader. Other calls go to one node, which forwards them. When a
+// node fails or hangs, the client continues with another one. Writes are idempotent: each has a
+// request id, which the client generates unless the caller gives one, and keeps for every retry.
 //
 // Every call has a deadline: that of its context, or Options.Timeout when the context has none.
 // Until then the client retries temporary failures (a node that is down, a group that elects a

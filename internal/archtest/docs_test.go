@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/query"
 	"github.com/spexio/spex/ring"
@@ -19,61 +20,85 @@ import (
 	"github.com/spexio/spex/shard/store"
 	"github.com/spexio/spex/spec"
 	"github.com/spexio/spex/transport"
+	"github.com/spexio/spex/transport/httpapi"
 )
 
-// limits are the constants of docs/configuration.md under "Fixed limits": an
-// int or a time.Duration.
+// limits are the constants of docs/limits.md: an int or a time.Duration.
 var limits = map[string]any{
-	"spec.MaxIdentifierBytes":         spec.MaxIdentifierBytes,
-	"spec.MaxNameBytes":               spec.MaxNameBytes,
-	"spec.MaxNamespaceBytes":          spec.MaxNamespaceBytes,
-	"spec.MaxSpecNameBytes":           spec.MaxSpecNameBytes,
-	"spec.MaxRequestIDBytes":          spec.MaxRequestIDBytes,
-	"spec.MaxMetaKeys":                spec.MaxMetaKeys,
-	"spec.MaxMetaBytes":               spec.MaxMetaBytes,
-	"spec.MaxTransitions":             spec.MaxTransitions,
-	"spec.MaxParts":                   spec.MaxParts,
-	"spec.MaxDocumentBytes":           spec.MaxDocumentBytes,
-	"spec.MaxModelTransitions":        spec.MaxModelTransitions,
-	"spec.DefaultHistoryLimit":        spec.DefaultHistoryLimit,
-	"spec.MaxHistoryLimit":            spec.MaxHistoryLimit,
-	"spec.MaxCauseTimeout":            spec.MaxCauseTimeout,
-	"spec.MaxCommandBytes":            spec.MaxCommandBytes,
-	"spec.MaxBatch":                   spec.MaxBatch,
-	"spec.MaxPage":                    spec.MaxPage,
-	"ring.MaxMembers":                 ring.MaxMembers,
-	"ring.MaxShards":                  ring.MaxShards,
-	"shard.MaxEntryBytes":             shard.MaxEntryBytes,
-	"shard.MaxEntryCommands":          shard.MaxEntryCommands,
-	"shard.DefaultQueueCommands":      shard.DefaultQueueCommands,
-	"shard.DefaultSnapshotBytes":      shard.DefaultSnapshotBytes,
-	"shard.DefaultTrailingBytes":      shard.DefaultTrailingBytes,
-	"store.DefaultWriteDeadline":      store.DefaultWriteDeadline,
-	"fsm.DedupeWindow":                fsm.DedupeWindow,
-	"fsm.MinRemembered":               fsm.MinRemembered,
-	"fsm.MaxRemembered":               fsm.MaxRemembered,
-	"fsm.MaxDeviations":               fsm.MaxDeviations,
-	"fsm.MaxPending":                  fsm.MaxPending,
-	"fsm.MaxFrontierPlaces":           fsm.MaxFrontierPlaces,
-	"fsm.DefaultReportRetention":      fsm.DefaultReportRetention,
-	"fsm.DefaultTombstones":           fsm.DefaultTombstones,
-	"fsm.DefaultSpecVersions":         fsm.DefaultSpecVersions,
-	"query.MaxBytes":                  query.MaxBytes,
-	"query.MaxNodes":                  query.MaxNodes,
-	"query.MaxNesting":                query.MaxNesting,
-	"query.MaxLoops":                  query.MaxLoops,
-	"query.MaxPattern":                query.MaxPattern,
-	"query.MaxCost":                   query.MaxCost,
-	"query.MaxPageCost":               query.MaxPageCost,
-	"query.MaxExamined":               query.MaxExamined,
-	"fsm.MaxSpecificationVersions":    fsm.MaxSpecificationVersions,
-	"transport.MaxRequestBytes":       transport.MaxRequestBytes,
-	"transport.DefaultRequestTimeout": transport.DefaultRequestTimeout,
-	"transport.MaxConnections":        transport.MaxConnections,
-	"transport.MaxConnectionCalls":    transport.MaxConnectionCalls,
-	"transport.MaxCalls":              transport.MaxCalls,
-	"transport.MaxStreamCalls":        transport.MaxStreamCalls,
-	"transport.MaxWatches":            transport.MaxWatches,
+	"spec.MaxIdentifierBytes":       spec.MaxIdentifierBytes,
+	"spec.MaxNameBytes":             spec.MaxNameBytes,
+	"spec.MaxNamespaceBytes":        spec.MaxNamespaceBytes,
+	"spec.MaxMetaKeys":              spec.MaxMetaKeys,
+	"spec.MaxMetaBytes":             spec.MaxMetaBytes,
+	"spec.MaxRequestIDBytes":        spec.MaxRequestIDBytes,
+	"fsm.MinRemembered":             fsm.MinRemembered,
+	"fsm.MaxRemembered":             fsm.MaxRemembered,
+	"spec.MaxCommandBytes":          spec.MaxCommandBytes,
+	"spec.MaxBatch":                 spec.MaxBatch,
+	"api.MaxAfter":                  api.MaxAfter,
+	"fsm.MaxHeldOfOne":              fsm.MaxHeldOfOne,
+	"fsm.MaxHeld":                   fsm.MaxHeld,
+	"fsm.MaxHeldBytes":              fsm.MaxHeldBytes,
+	"spec.MaxCauseTimeout":          spec.MaxCauseTimeout,
+	"spec.DefaultHistoryLimit":      spec.DefaultHistoryLimit,
+	"spec.MaxHistoryLimit":          spec.MaxHistoryLimit,
+	"spec.MaxSpecNameBytes":         spec.MaxSpecNameBytes,
+	"spec.MaxTransitions":           spec.MaxTransitions,
+	"spec.MaxParts":                 spec.MaxParts,
+	"spec.MaxDocumentBytes":         spec.MaxDocumentBytes,
+	"api.MaxUploadBytes":            api.MaxUploadBytes,
+	"fsm.MaxSpecificationVersions":  fsm.MaxSpecificationVersions,
+	"spec.MaxModelTransitions":      spec.MaxModelTransitions,
+	"fsm.MaxDeviations":             fsm.MaxDeviations,
+	"fsm.MaxPending":                fsm.MaxPending,
+	"fsm.MaxFrontierPlaces":         fsm.MaxFrontierPlaces,
+	"api.MaxReviewed":               api.MaxReviewed,
+	"api.MaxOwnerBytes":             api.MaxOwnerBytes,
+	"api.MaxReasonBytes":            api.MaxReasonBytes,
+	"fsm.MaxReviews":                fsm.MaxReviews,
+	"spec.MaxPage":                  spec.MaxPage,
+	"api.DefaultListPage":           api.DefaultListPage,
+	"api.MaxPageTokenBytes":         api.MaxPageTokenBytes,
+	"api.MaxDeviations":             api.MaxDeviations,
+	"api.DefaultDeviations":         api.DefaultDeviations,
+	"api.MaxOccurrences":            api.MaxOccurrences,
+	"api.MaxModelEvents":            api.MaxModelEvents,
+	"api.MaxWatchSpecs":             api.MaxWatchSpecs,
+	"api.MaxCursorBytes":            api.MaxCursorBytes,
+	"api.MinHeartbeat":              api.MinHeartbeat,
+	"api.DefaultHeartbeat":          api.DefaultHeartbeat,
+	"api.MaxHeartbeat":              api.MaxHeartbeat,
+	"transport.MaxWatches":          transport.MaxWatches,
+	"query.MaxBytes":                query.MaxBytes,
+	"query.MaxNodes":                query.MaxNodes,
+	"query.MaxNesting":              query.MaxNesting,
+	"query.MaxLoops":                query.MaxLoops,
+	"query.MaxPattern":              query.MaxPattern,
+	"query.MaxCost":                 query.MaxCost,
+	"query.MaxPageCost":             query.MaxPageCost,
+	"query.MaxExamined":             query.MaxExamined,
+	"transport.MaxRequestBytes":     transport.MaxRequestBytes,
+	"transport.MaxResponseBytes":    transport.MaxResponseBytes,
+	"transport.MaxConnections":      transport.MaxConnections,
+	"transport.MaxConnectionCalls":  transport.MaxConnectionCalls,
+	"transport.MaxCalls":            transport.MaxCalls,
+	"transport.MaxStreamCalls":      transport.MaxStreamCalls,
+	"transport.DefaultStreamWindow": transport.DefaultStreamWindow,
+	"httpapi.DefaultMaxBody":        httpapi.DefaultMaxBody,
+	"httpapi.DefaultMaxUpload":      httpapi.DefaultMaxUpload,
+	"httpapi.MaxLine":               httpapi.MaxLine,
+	"httpapi.MaxHeader":             httpapi.MaxHeader,
+	"httpapi.DefaultMaxRequests":    httpapi.DefaultMaxRequests,
+	"httpapi.DefaultBodyTimeout":    httpapi.DefaultBodyTimeout,
+	"httpapi.DefaultWriteTimeout":   httpapi.DefaultWriteTimeout,
+	"ring.MaxMembers":               ring.MaxMembers,
+	"ring.MaxShards":                ring.MaxShards,
+	"shard.MaxEntryBytes":           shard.MaxEntryBytes,
+	"shard.MaxEntryCommands":        shard.MaxEntryCommands,
+	"shard.DefaultQueueCommands":    shard.DefaultQueueCommands,
+	"shard.DefaultSnapshotBytes":    shard.DefaultSnapshotBytes,
+	"shard.DefaultTrailingBytes":    shard.DefaultTrailingBytes,
+	"store.DefaultWriteDeadline":    store.DefaultWriteDeadline,
 }
 
 func read(t *testing.T, name string) string {
@@ -117,28 +142,31 @@ func written(v any) string {
 		if d%time.Hour == 0 {
 			return fmt.Sprintf("%d h", d/time.Hour)
 		}
-		return fmt.Sprintf("%d s", d/time.Second)
+		return fmt.Sprintf("%g s", d.Seconds())
 	}
 	return fmt.Sprint(v)
 }
 
 func TestDocumentedLimitsAreTheConstants(t *testing.T) {
 	seen := map[string]bool{}
-	for _, row := range rows(section(t, read(t, "docs/configuration.md"), "Fixed limits"))[1:] {
+	for _, row := range rows(read(t, "docs/limits.md"))[1:] {
+		if row[1] == "" && row[2] == "" { // the title of a group
+			continue
+		}
 		name := strings.Trim(row[2], "`")
 		seen[name] = true
 		v, known := limits[name]
 		if !known {
-			t.Errorf("docs/configuration.md names %s, which this test does not know", name)
+			t.Errorf("docs/limits.md names %s, which this test does not know", name)
 			continue
 		}
 		if got, want := strings.TrimSuffix(row[1], " bytes"), written(v); got != want {
-			t.Errorf("docs/configuration.md says %q of %s, which is %s", row[1], name, want)
+			t.Errorf("docs/limits.md says %q of %s, which is %s", row[1], name, want)
 		}
 	}
 	for name := range limits {
 		if !seen[name] {
-			t.Errorf("docs/configuration.md does not have %s", name)
+			t.Errorf("docs/limits.md does not have %s", name)
 		}
 	}
 }

@@ -8,7 +8,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Spex: {{ $labels.instance }} does not answer for 10 minutes"
+          summary: "Spex: {{ $labels.instance }} has not responded for 10 minutes"
       - alert: SpexGroupWithoutLeader
         expr: max by (group) (spex_group_has_leader) == 0
         for: 1m
@@ -19,7 +19,7 @@ groups:
         expr: spex_group_halted == 1
         labels: {severity: critical}
         annotations:
-          summary: "Spex: the replica of group {{ $labels.group }} on {{ $labels.instance }} has stopped for good"
+          summary: "Spex: the replica of group {{ $labels.group }} on {{ $labels.instance }} has stopped permanently"
       - alert: SpexReplicaLags
         expr: spex_group_lag_entries > 5000
         for: 5m

@@ -32,7 +32,7 @@ tests:
       - {eval_time: 0m, alertname: SpexCertificateEnds, exp_alerts: [{exp_labels: {severity: warning, instance: n1, callers: nodes}, exp_annotations: {summary: "Spex: a certificate of n1 for nodes ends in 10d 0h 0m 0s"}}]}
       - {eval_time: 4m, alertname: SpexGroupWithoutLeader, exp_alerts: [{exp_labels: {severity: critical, group: "2"}, exp_annotations: {summary: "Spex: no node knows a leader of group 2, so its instances take no steps"}}]}
       - {eval_time: 10m, alertname: SpexNodeDown, exp_alerts: []}
-      - {eval_time: 16m, alertname: SpexNodeDown, exp_alerts: [{exp_labels: {severity: warning, job: spex, instance: n1}, exp_annotations: {summary: "Spex: n1 does not answer for 10 minutes"}}]}
+      - {eval_time: 16m, alertname: SpexNodeDown, exp_alerts: [{exp_labels: {severity: warning, job: spex, instance: n1}, exp_annotations: {summary: "Spex: n1 has not responded for 10 minutes"}}]}
       - {eval_time: 10m, alertname: SpexDiskLow, exp_alerts: [{exp_labels: {severity: critical, instance: n2}, exp_annotations: {summary: "Spex: the disk of n2 is nearly full"}}]}
       - {eval_time: 10m, alertname: SpexMemoryLow, exp_alerts: [{exp_labels: {severity: critical, instance: n3}, exp_annotations: {summary: "Spex: n3 is nearly out of memory, and refuses new instances soon"}}]}
       - eval_time: 10m

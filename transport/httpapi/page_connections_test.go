@@ -1,0 +1,25 @@
+package httpapi
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestPageHasTimeoutsAndHeaders(t *testing.T) {
+	page, err := os.ReadFile("../../docs/http.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := strings.ToLower(strings.Join(strings.Fields(string(page)), " "))
+	for _, want := range []string{
+		fmt.Sprintf("keeps idle connections for %g s", idleTimeout.Seconds()),
+		fmt.Sprintf("must arrive within %g s", headerTimeout.Seconds()),
+		"| `" + strings.Join(passedOn, "`, `") + "` |",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("docs/http.md lacks %q", want)
+		}
+	}
+}
