@@ -16,11 +16,14 @@ import (
 // machine matches the text that differs between two starts of a cluster.
 var machine = regexp.MustCompile(`n(\d)-\w+ |127\.0\.0\.1:\d+`)
 
-// TestGettingStarted runs the commands of docs/getting-started.md in their order against a cluster
-// like that of spex dev, and compares their output with the page. A line of three dots on the page
-// stands for any lines.
-func TestGettingStarted(t *testing.T) {
-	page, err := os.ReadFile("../../docs/getting-started.md")
+func TestGettingStarted(t *testing.T) { followPage(t, "docs/getting-started.md", 16) }
+
+func TestREADME(t *testing.T) { followPage(t, "README.md", 3) }
+
+// followPage runs the commands of a page in their order against a cluster like that of spex dev, and
+// compares their output with the page. A line of three dots on the page stands for any lines.
+func followPage(t *testing.T, name string, minCommands int) {
+	page, err := os.ReadFile("../../" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,9 +33,9 @@ func TestGettingStarted(t *testing.T) {
 	}
 	t.Chdir(dir)
 	for _, m := range regexp.MustCompile("(?s)```yaml\n(name: (\\w+)\n.*?)```").FindAllStringSubmatch(string(page), -1) {
-		if m[2] == "order" {
-			if file, err := os.ReadFile("docs/examples/order.yaml"); err != nil || !strings.HasSuffix(string(file), m[1]) {
-				t.Errorf("docs/examples/order.yaml is not what the page shows: %v", err)
+		if example := "docs/examples/" + m[2] + ".yaml"; bytes.Contains(page, []byte(example)) {
+			if file, err := os.ReadFile(example); err != nil || !strings.HasSuffix(string(file), m[1]) {
+				t.Errorf("%s is not what the page shows: %v", example, err)
 			}
 		} else if err := os.WriteFile(m[2]+".yaml", []byte(m[1]), 0o600); err != nil { // the reader of the page writes this file
 			t.Fatal(err)
@@ -72,7 +75,7 @@ func TestGettingStarted(t *testing.T) {
 			t.Errorf("$ %s\nthe page has:\n%s\nthe command says:\n%s", command, want, got)
 		}
 	}
-	if ran < 16 {
+	if ran < minCommands {
 		t.Errorf("only %d commands were found on the page", ran)
 	}
 }
@@ -103,7 +106,7 @@ func elided(want, got string) bool {
 	return regexp.MustCompile(`(?s)^` + strings.Join(parts, `(.*\n)?`) + `$`).MatchString(got)
 }
 
-// TestTranscriptsAreCompared checks the functions with which TestGettingStarted reads the page.
+// TestTranscriptsAreCompared checks the functions with which followPage reads a page.
 func TestTranscriptsAreCompared(t *testing.T) {
 	var found []string
 	for command, output := range transcripts("text\n```\n$ a b\nout\n\n$ c\n```\n```\nno command\n```\n```go\nx\n```\n") {
