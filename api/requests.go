@@ -15,6 +15,7 @@ import (
 // the same for their requests. If ids is nil, the request must have a request id.
 func CheckInit(r *spexv1.InitInstanceRequest, ids RequestIDs) error {
 	var c checks
+	c.unknownFields(r, checkKnown("the request", r))
 	c.namespace(&r.Namespace)
 	c.add(spec.CheckSpecName("spec", r.Spec))
 	c.add(spec.CheckIdentifier("id", r.Id))
@@ -31,6 +32,7 @@ func CheckInit(r *spexv1.InitInstanceRequest, ids RequestIDs) error {
 // CheckMock checks a MockInstance request in the same way as CheckInit.
 func CheckMock(r *spexv1.MockInstanceRequest, ids RequestIDs) error {
 	var c checks
+	c.unknownFields(r, checkKnown("the request", r))
 	c.namespace(&r.Namespace)
 	c.add(spec.CheckSpecName("spec", r.Spec))
 	c.add(spec.CheckIdentifier("id", r.Id))
@@ -44,6 +46,7 @@ func CheckMock(r *spexv1.MockInstanceRequest, ids RequestIDs) error {
 // CheckTransition checks a Transition request in the same way as CheckInit.
 func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 	var c checks
+	c.unknownFields(r, checkKnownStep(r))
 	c.namespace(&r.Namespace)
 	c.add(spec.CheckIdentifier("id", r.Id))
 	c.add(spec.CheckAction("action", r.Action))

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"fmt"
+
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -35,17 +37,10 @@ func CheckFeatures(c fsm.Cluster, s *typesv1.Specification) error {
 		"the specification %q uses 'model: specification' or on_error.coverage_gap. They need feature level %d, and the cluster has level %d: upgrade all nodes first", s.GetName(), levelIntroduce, c.FeatureLevel)
 }
 
-// CheckKnown refuses a specification with fields that only a newer release knows. This release
-// would lose them.
+// CheckKnown refuses a specification with fields, at any depth, that only a newer release knows. This
+// release would lose them. The error says where the first one is.
 func CheckKnown(s *typesv1.Specification) error {
-	unknown := len(s.ProtoReflect().GetUnknown()) + len(s.GetErrorPolicy().ProtoReflect().GetUnknown())
-	for _, p := range s.GetParts() {
-		unknown += len(p.ProtoReflect().GetUnknown())
-	}
-	if unknown == 0 {
-		return nil
-	}
-	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "the specification %q has fields that this server does not know: upgrade the server, or leave these fields out", s.GetName())
+	return checkKnown(fmt.Sprintf("the specification %.*q", spec.MaxSpecNameBytes, s.GetName()), s)
 }
 
 // Introduction returns the content of the command that introduces a specification. before is the

@@ -1,0 +1,109 @@
+package api
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/structpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/fsm"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// eachMessage creates every message that the schema allows below m, and visits it with its path. The depth
+// ends the walk of a recursive schema.
+func eachMessage(m protoreflect.Message, path string, depth int, visit func(protoreflect.Message, string)) {
+	visit(m, strings.Replace(path, ".", " in ", 1))
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		f := fields.Get(i)
+		below := path + "." + string(f.Name())
+		switch {
+		case depth == 0 || f.Message() == nil || f.IsMap() && f.MapValue().Message() == nil:
+		case f.IsMap():
+			eachMessage(m.Mutable(f).Map().Mutable(protoreflect.ValueOfString("k").MapKey()).Message(), below+`["k"]`, depth-1, visit)
+		case f.IsList():
+			m.Mutable(f).List().AppendMutable()
+			eachMessage(m.Mutable(f).List().AppendMutable().Message(), below+"[1]", depth-1, visit)
+		default:
+			eachMessage(m.Mutable(f).Message(), below, depth-1, visit)
+		}
+	}
+}
+
+func refusesUnknown[M proto.Message](t *testing.T, root M, check func(M) error) {
+	t.Run(string(proto.MessageName(root)), func(t *testing.T) {
+		eachMessage(root.ProtoReflect(), "", 6, func(m protoreflect.Message, where string) {
+			if err := check(proto.CloneOf(root)); fsm.ReasonOf(err) == typesv1.Reason_REASON_FEATURE_LEVEL {
+				t.Errorf("no unknown field%s: got %v", where, err)
+			}
+			m.SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 1023, protowire.VarintType), 1))
+			defer m.SetUnknown(nil)
+			err := check(proto.CloneOf(root))
+			if fsm.ReasonOf(err) != typesv1.Reason_REASON_FEATURE_LEVEL || !strings.Contains(err.Error(), "(field number 1023"+where+")") {
+				t.Errorf("an unknown field%s: got %v", where, err)
+			}
+		})
+	})
+}
+
+// The test follows the schema, so that it also covers the messages that are added to it.
+func TestUnknownFieldsAtAnyDepth(t *testing.T) {
+	refusesUnknown(t, &typesv1.Specification{}, CheckKnown)
+	refusesUnknown(t, &spexv1.TransitionRequest{}, func(r *spexv1.TransitionRequest) error { return CheckTransition(r, nil) })
+	refusesUnknown(t, &spexv1.InitInstanceRequest{}, func(r *spexv1.InitInstanceRequest) error { return CheckInit(r, nil) })
+	refusesUnknown(t, &spexv1.MockInstanceRequest{}, func(r *spexv1.MockInstanceRequest) error { return CheckMock(r, nil) })
+	refusesUnknown(t, &structpb.Struct{}, func(s *structpb.Struct) error { return checkKnown("maps and oneofs", s) })
+}
+
+// fillField gives a field a value that is not its default.
+func fillField(t *testing.T, m protoreflect.Message, f protoreflect.FieldDescriptor) {
+	t.Helper()
+	if f.Message() != nil && f.Cardinality() != protoreflect.Repeated {
+		fillField(t, m.Mutable(f).Message(), f.Message().Fields().Get(0))
+		return
+	}
+	v, ok := map[protoreflect.Kind]any{
+		protoreflect.StringKind: "x", protoreflect.BoolKind: true, protoreflect.Uint64Kind: uint64(7), protoreflect.Int64Kind: int64(7),
+	}[f.Kind()]
+	switch {
+	case !ok:
+		t.Fatalf("fillField needs a value for %s", f.FullName())
+	case f.IsList():
+		m.Mutable(f).List().Append(protoreflect.ValueOf(v))
+	default:
+		m.Set(f, protoreflect.ValueOf(v))
+	}
+}
+
+// Both encoders list the fields of a step by hand. One that they forget is known, and would be lost all the same.
+func TestEveryFieldOfAStepReachesItsCommand(t *testing.T) {
+	empty := &spexv1.TransitionRequest{}
+	fields := empty.ProtoReflect().Descriptor().Fields()
+	for i := range fields.Len() {
+		r, f := &spexv1.TransitionRequest{}, fields.Get(i)
+		fillField(t, r.ProtoReflect(), f)
+		if proto.Equal(StepCommand(r, nil), StepCommand(empty, nil)) {
+			t.Errorf("StepCommand drops %s", f.Name())
+		}
+		if bytes.Equal(AppendStepCommand(nil, "", r, nil), AppendStepCommand(nil, "", empty, nil)) {
+			t.Errorf("AppendStepCommand drops %s", f.Name())
+		}
+	}
+}
+
+func BenchmarkCheckKnownStep(b *testing.B) {
+	r := &spexv1.TransitionRequest{Id: "o-1", Action: "pay", ToState: "paid", EventTime: timestamppb.Now()}
+	b.ReportAllocs()
+	for b.Loop() {
+		if err := checkKnownStep(r); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
