@@ -137,7 +137,7 @@ func (p *powerCluster) copies(index uint64, ids ...string) (n int) {
 	key := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32([]byte{'l'}, testGroup), index) // see shard/store/doc.go
 	for _, id := range ids {
 		db, err := pebble.Open(filepath.Join(p.dir, id, "log"), &pebble.Options{
-			FS: p.disks[id].fs.CrashClone(vfs.CrashCloneCfg{}), FormatMajorVersion: pebble.FormatNewest, Logger: quiet{},
+			FS: p.disks[id].fs.CrashClone(vfs.CrashCloneCfg{}), FormatMajorVersion: pebble.FormatValueSeparation, Logger: quiet{},
 		})
 		if err != nil {
 			p.t.Fatal(err)

@@ -18,6 +18,10 @@ import (
 	"github.com/spexio/spex/fsm"
 )
 
+// pebbleFormat is the format of the files. Pebble converts a store to it on opening, permanently. So it must
+// not follow Pebble's newest format: after an update of Pebble, the previous release could not open the store.
+const pebbleFormat = pebble.FormatValueSeparation
+
 // target names the machine that an entry or a snapshot belongs to.
 type target byte
 
@@ -101,7 +105,7 @@ func openDisk(dir string, log *slog.Logger) (_ *disk, err error) {
 	}
 	cache := pebble.NewCache(8 << 20)
 	defer cache.Unref()
-	opts := pebble.Options{Cache: cache, FormatMajorVersion: pebble.FormatNewest, MemTableSize: 8 << 20, Logger: logger{log}, Lock: d.lock}
+	opts := pebble.Options{Cache: cache, FormatMajorVersion: pebbleFormat, MemTableSize: 8 << 20, Logger: logger{log}, Lock: d.lock}
 	if !marked {
 		err = adopt(dir, opts)
 	}

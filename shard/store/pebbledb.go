@@ -20,6 +20,10 @@ const (
 	memTableCount     = 4
 )
 
+// pebbleFormat is the format of the files. Pebble converts a store to it on opening, permanently. So it must
+// not follow Pebble's newest format: after an update of Pebble, the previous release could not open the store.
+const pebbleFormat = pebble.FormatValueSeparation
+
 // pebbleDB is the Pebble store that all groups of a node share.
 type pebbleDB struct {
 	*pebble.DB
@@ -34,7 +38,7 @@ func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 	opts := &pebble.Options{
 		FS:                          o.FS, // nil means the disk, and Pebble then reports slow operations
 		Cache:                       cache,
-		FormatMajorVersion:          pebble.FormatNewest,
+		FormatMajorVersion:          pebbleFormat,
 		MemTableSize:                o.memTableBytes,
 		MemTableStopWritesThreshold: memTableCount,
 		Logger:                      logger,
