@@ -1,0 +1,67 @@
+package archtest
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// forUsers are the packages that programs are meant to import. Once a package is released, everything that it
+// exports must keep working.
+var forUsers = []string{
+	"backup", "client", "client/local", "client/spexotel", "lts", "lts/draw", "lts/explain", "lts/hml", "lts/ltsfile", "model",
+	"proto/spex/types/v1", "proto/spex/v1", "spec", "spextest",
+	// For programs that embed a server.
+	"server", "transport/rpc",
+}
+
+// releasedParts are parts of Spex that a release has made importable, so that their paths must stay. Add none:
+// a new part goes below a directory "internal".
+var releasedParts = []string{
+	"api", "api/graph", "auth", "auth/guard", "cluster", "cluster/bootstrap", "cluster/devlog", "cluster/diskspace",
+	"cluster/gossip", "cluster/leadlog", "cluster/memwatch", "cluster/plan", "cluster/raftlog", "cluster/states", "cluster/timers",
+	"cmd/spex/access", "cmd/spex/backup", "cmd/spex/bench", "cmd/spex/cli", "cmd/spex/cluster", "cmd/spex/drill", "cmd/spex/logfile",
+	"cmd/spex/look", "cmd/spex/notify", "console", "drill", "fsm", "fsm/callers", "fsm/chunks", "fsm/decode", "fsm/notes",
+	"fsm/refusal", "fsm/reports", "fsm/requests", "fsm/settings", "fsm/snapshot", "fsm/stage", "fsm/tally", "fsm/unknown",
+	"fsm/versioned", "model/picture", "proto/gateway/spex/v1", "proto/spex/peer/v1", "proto/spex/state/v1", "query", "ring",
+	"ring/slot", "server/metrics", "server/tracing", "shard", "shard/store", "test/e2e", "test/golden", "test/inproc", "transport",
+	"transport/httpapi", "webhook", "webhook/digest", "webhook/format",
+}
+
+func isInternal(name string) bool { return slices.Contains(strings.Split(name, "/"), "internal") }
+
+func TestImportablePackagesAreListed(t *testing.T) {
+	listed := slices.Concat(forUsers, releasedParts)
+	importable := map[string]bool{}
+	for _, p := range list(t) {
+		name := short(p.ImportPath)
+		if p.Name == "main" || len(p.GoFiles) == 0 || isInternal(name) {
+			continue
+		}
+		importable[name] = true
+		if !slices.Contains(listed, name) {
+			t.Errorf(`other modules can import %s: move it below a directory "internal", or add it to forUsers if it is meant for them`, name)
+		}
+	}
+	for _, name := range listed {
+		if !importable[name] {
+			t.Errorf("%s is listed, but other modules cannot import it", name)
+		}
+	}
+}
+
+func TestArchitectureSaysWhatToImport(t *testing.T) {
+	var documented []string
+	for _, row := range rows(section(t, read(t, architecture), "Packages")) {
+		if len(row) < 3 || row[2] == "" {
+			continue
+		}
+		for _, m := range codeSpan.FindAllStringSubmatch(row[0], -1) {
+			documented = append(documented, m[1])
+		}
+	}
+	slices.Sort(documented)
+	if want := slices.Sorted(slices.Values(forUsers)); !slices.Equal(documented, want) {
+		t.Errorf("%s says that programs import\n%q, but forUsers has\n%q", architecture, documented, want)
+	}
+}
