@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/fsm"
 )
 
 // releasedBinaries is the environment variable with the programs of released versions, separated like
@@ -37,6 +39,10 @@ func upgradeFrom(t *testing.T, old string) {
 	for _, nd := range s.nodes {
 		s.awaitReady(nd, time.Minute)
 	}
+	// A release that has the feature level of this build leaves nothing to hold or to finish.
+	sameLevel := decode[struct {
+		Level uint32 `json:"feature_level"`
+	}](t, s.spex("cluster", "status", "-o", "json")).Level == fsm.FeatureLevel
 	restart := func(nd *node, program string) {
 		t.Helper()
 		running := s.startSpex("drill", "--duration", "6s", "--groups", "2", "-o", "json")
@@ -70,10 +76,14 @@ func upgradeFrom(t *testing.T, old string) {
 		Finished bool `json:"finished"`
 		Changed  bool `json:"changed"`
 	}
-	if got := decode[upgrade](t, s.spex("cluster", "upgrade", "-o", "json")); got.Finished {
-		t.Errorf("nobody has finished the upgrade, but it is: %+v", got)
+	if got := decode[upgrade](t, s.spex("cluster", "upgrade", "-o", "json")); got.Finished != sameLevel {
+		t.Errorf("before anybody finishes the upgrade: %+v, want Finished %v", got, sameLevel)
 	}
 	restart(s.nodes[0], old)
+	if sameLevel {
+		s.awaitAgreement(time.Minute)
+		return
+	}
 	if r := s.startSpex("cluster", "upgrade", "--finish", "--addr", s.nodes[1].client).wait(); r.code == 0 || !strings.Contains(r.stderr, s.nodes[0].name) {
 		t.Errorf("an upgrade ends although a node runs the old release: %s%s", r.stdout, r.stderr)
 	}
