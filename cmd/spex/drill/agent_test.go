@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -250,6 +251,35 @@ func TestDrillAgentSparesAgents(t *testing.T) {
 	g, _ := testAgent(t, &agentFlags{pidFile: file, process: "payment"})
 	if _, err := g.findProcess(); err == nil || !strings.Contains(err.Error(), "which is the agent of a drill") {
 		t.Errorf("it would break an agent: %v", err)
+	}
+}
+
+// TestProcessWithoutCommandLine: the agent waits for a process that is starting or exiting, but not for
+// ever.
+func TestProcessWithoutCommandLine(t *testing.T) {
+	blank := seenProcess{state: "R", command: []string{""}}
+	for name, c := range map[string]struct {
+		later   seenProcess
+		command string
+		err     error
+		took    time.Duration
+	}{
+		"starts":        {later: seenProcess{state: "S", command: []string{"spex", "server"}}, command: "spex server", took: 3 * lookEvery},
+		"exits":         {later: seenProcess{state: "Z"}, err: errNoProcess, took: 3 * lookEvery},
+		"kernel thread": {later: blank, took: execPatience},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			p, err := awaitCommand(func() (seenProcess, error) {
+				if time.Since(began) < 3*lookEvery {
+					return blank, nil
+				}
+				return c.later, nil
+			})
+			if took := time.Since(began); strings.Join(p.command, " ") != c.command || !errors.Is(err, c.err) || took != c.took {
+				t.Errorf("%s: %+v, %v after %s; want %q, %v after %s", name, p, err, took, c.command, c.err, c.took)
+			}
+		})
 	}
 }
 

@@ -30,10 +30,22 @@ var errNoProcess = errors.New("no such process")
 // lookup returns the process with an id. The error is errNoProcess if there is none, or if it has
 // ended.
 func lookup(pid int) (seenProcess, error) {
-	p, err := readProcess(pid)
-	if err == nil && strings.HasPrefix(p.state, "Z") {
-		return seenProcess{}, errNoProcess
-	}
+	return awaitCommand(func() (seenProcess, error) { return readProcess(pid) })
+}
+
+// execPatience is how long a process may be without a command line. A thread of the kernel never has one.
+const execPatience = 2 * time.Second
+
+// awaitCommand reads a process until it has a command line or has ended. Linux shows none while a
+// process loads its program or exits, and the agent would take it for another program then.
+func awaitCommand(read func() (seenProcess, error)) (p seenProcess, err error) {
+	// After execPatience the process counts as it is.
+	_, _ = await(execPatience, func() (bool, error) {
+		if p, err = read(); err == nil && strings.HasPrefix(p.state, "Z") {
+			p, err = seenProcess{}, errNoProcess
+		}
+		return err != nil || strings.Join(p.command, "") != "", nil
+	})
 	return p, err
 }
 
