@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -71,6 +72,7 @@ func workload(t *rapid.T, c *machines) []string {
 // TestRestoreBringsEverythingBack restores random clusters into others with any number of shards, interrupted at any
 // place.
 func TestRestoreBringsEverythingBack(t *testing.T) {
+	long.Checks(t, 20)
 	root := t.TempDir()
 	runs := 0
 	rapid.Check(t, func(r *rapid.T) {

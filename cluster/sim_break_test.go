@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/long"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -202,6 +203,9 @@ func TestSimulationSeesBreaks(t *testing.T) {
 		{forwardsGoOn, "has forwarded to it (I9)"},
 	} {
 		t.Run(string(c.breaks), func(t *testing.T) {
+			if c.breaks == readsUnconfirmed || c.breaks == clockTrusted {
+				long.Only(t) // few schedules show these
+			}
 			others := map[string]int{}
 			for seed := uint64(1); seed <= 300; seed++ {
 				w := simulate(t, seed, *simSteps, false, c.breaks)

@@ -1,17 +1,19 @@
 package cluster
 
 import (
+	"cmp"
 	"flag"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 var (
-	simSeeds = flag.Int("sim.seeds", 100, "how many schedules the deterministic simulation runs")
+	simSeeds = flag.Int("sim.seeds", 0, "how many schedules the deterministic simulation runs; 0 means 27, or 100 in the long form")
 	simFrom  = flag.Uint64("sim.from", 1, "the first schedule to run; choose a number far from 1 for schedules that have never run")
 	simSeed  = flag.Uint64("sim.seed", 0, "run only this schedule, and print what happens; 0 means the schedules from sim.from on")
 	simSteps = flag.Int("sim.steps", 300, "how many things happen in a schedule before the faults end")
@@ -117,8 +119,9 @@ func TestDeterministicSimulation(t *testing.T) {
 		t.Log(w.counts)
 		return
 	}
+	seeds := cmp.Or(*simSeeds, long.Pick(27, 100))
 	totals := map[bool]map[string]int{false: {}, true: {}} // by whether replicas are moved
-	for i := range uint64(*simSeeds) {
+	for i := range uint64(seeds) {
 		w := simulate(t, *simFrom+i, *simSteps, false, unbroken)
 		if report(t, w); t.Failed() {
 			return
@@ -130,8 +133,8 @@ func TestDeterministicSimulation(t *testing.T) {
 	t.Logf("replicas moved on purpose: %v; others: %v", totals[true], totals[false])
 	for moves, floors := range simFloors {
 		for what, floor := range floors {
-			if got := totals[moves][what]; *simSeeds >= 100 && *simSteps >= 300 && got < floor**simSeeds/100 {
-				t.Errorf("schedules about placement, %v: there are %d %s in %d schedules, want %d in 100", moves, got, what, *simSeeds, floor)
+			if got := totals[moves][what]; seeds >= 100 && *simSteps >= 300 && got < floor*seeds/100 {
+				t.Errorf("schedules about placement, %v: there are %d %s in %d schedules, want %d in 100", moves, got, what, seeds, floor)
 			}
 		}
 	}
@@ -166,7 +169,7 @@ func report(t *testing.T, w *world) {
 // TestSimulationIsDeterministic runs each schedule twice. The same must happen both times,
 // or no failure could be reproduced.
 func TestSimulationIsDeterministic(t *testing.T) {
-	for seed := uint64(1); seed <= 20; seed++ {
+	for seed := uint64(1); seed <= uint64(long.Pick(4, 20)); seed++ {
 		a, b := simulate(t, seed, *simSteps, true, unbroken), simulate(t, seed, *simSteps, true, unbroken)
 		if a.sum.Sum64() == b.sum.Sum64() {
 			continue

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm/decode"
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -152,6 +153,7 @@ func (m *trio) request() *statev1.Command {
 // TestCopiesAgree: however a shard decodes an entry, and whether a caller waits for the results or not, the state and
 // the results are the same. And a snapshot does not change when the shard goes on.
 func TestCopiesAgree(t *testing.T) {
+	long.Checks(t, 30)
 	rapid.Check(t, func(rt *rapid.T) {
 		m := &trio{T: rt, t: t, machines: [3]*Shard{NewShard(), NewShard(), NewShard()}, now: base}
 		m.machines[1].records.limit = 0

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -19,6 +20,7 @@ import (
 // TestShardProperty applies random entries to two copies, one of which is replaced by its restored snapshot at
 // random points. It compares every answer and every instance with the reference.
 func TestShardProperty(t *testing.T) {
+	long.Checks(t, 30)
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t, rt)
 		for range rapid.IntRange(1, 60).Draw(rt, "entries") {

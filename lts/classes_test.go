@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // decided are the equivalences that the refiner decides.
@@ -68,6 +70,7 @@ func TestDivergesIsItsDefinition(t *testing.T) {
 
 // These changes of a large system keep some equivalence and all weaker ones.
 func TestTransformationsOfLargeSystems(t *testing.T) {
+	long.Checks(t, 20)
 	rounds(t, 2, func(t *rapid.T) {
 		l := drawLarge(t)
 		n := State(l.States())

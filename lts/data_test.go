@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // record is a pair of systems with a verdict that other programs agreed on.
@@ -39,10 +41,7 @@ func (s system) build(alphabet *Alphabet, tau string) *LTS {
 // which are not part of this repository. Nothing else depends on them: the
 // definition in oracle_test.go is the reference.
 func TestVerdictsOfOtherPrograms(t *testing.T) {
-	dir := os.Getenv("SPEX_DATA")
-	if dir == "" {
-		t.Skip("SPEX_DATA is not set: it names a directory with lts/*.jsonl, pairs of systems with verdicts, for an extra check")
-	}
+	dir := long.Data(t)
 	files, err := filepath.Glob(filepath.Join(dir, "lts", "*.jsonl"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no lts/*.jsonl in SPEX_DATA=%s (%v)", dir, err)

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // verdictRecord is a pair of systems with all verdicts that other programs agreed
@@ -29,10 +31,7 @@ func (r verdictRecord) verdicts() map[Equivalence]*bool {
 
 // TestLadderOfOtherPrograms compares every verdict of $SPEX_DATA/lts/*.jsonl.
 func TestLadderOfOtherPrograms(t *testing.T) {
-	dir := os.Getenv("SPEX_DATA")
-	if dir == "" {
-		t.Skip("SPEX_DATA is not set: it names a directory with lts/*.jsonl, pairs of systems with verdicts, for an extra check")
-	}
+	dir := long.Data(t)
 	files, err := filepath.Glob(filepath.Join(dir, "lts", "*.jsonl"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no lts/*.jsonl in SPEX_DATA=%s (%v)", dir, err)

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // verdicts writes a ladder in the order of the rungs: = holds, < and > only the left
@@ -161,9 +163,11 @@ func randomPair(r *rand.Rand) (a, b *LTS) {
 func TestLadderOfSimilarSystems(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	seen := map[string]int{}
-	for range 3000 {
+	for i := range 3000 {
 		a, b := randomPair(r)
-		checkLadder(t, a, b, 3)
+		if i%long.Pick(5, 1) == 0 {
+			checkLadder(t, a, b, 3)
+		}
 		seen[verdicts(Ladder(a, b, Limits{}))]++
 	}
 	for _, want := range []string{"=======", "-====#=", "--===<=", "---==<=", "----=<=", "----<<<", "----###"} {
@@ -248,7 +252,7 @@ func TestKnowledgeIsClosed(t *testing.T) {
 func TestLimitsNeverMakeWrongAnswers(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	unknown := map[Equivalence]int{}
-	for range 300 {
+	for range long.Pick(75, 300) {
 		a, b := randomPair(r)
 		want := definition(a, b, 3)
 		for size := 1; size < 24; size += 1 + size/4 {

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 func TestWeaklySimulatesIsTheDefinition(t *testing.T) {
@@ -73,6 +75,7 @@ func TestSimulationIsCapped(t *testing.T) {
 
 // Pairs of a chain of internal steps and a chain twice as long: no recursion.
 func TestSimulationOfLongChains(t *testing.T) {
+	long.Only(t)
 	chain := func(n State, every State, end Label) *LTS {
 		var b Builder
 		b.AddStates(int(n) + 1)

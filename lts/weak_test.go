@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 func TestWeakPartitionIsTheDefinition(t *testing.T) {
@@ -82,6 +84,7 @@ func TestWeakRefinerOnAcyclicInternalSteps(t *testing.T) {
 }
 
 func TestWeakLongChains(t *testing.T) {
+	long.Only(t)
 	// Internal steps before one visible step: two classes.
 	var b Builder
 	b.AddStates(chainLength + 2)

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 func ids(n int, prefix string) []string {
@@ -61,6 +63,9 @@ func TestPlaceEveryRange(t *testing.T) {
 	shardCounts := []int{1, 2, 3, 5, 7, 16, 17, 31, 64, 199, 200, 201, 256, 271, 1023, 1024}
 	worst := 0
 	for n := 1; n <= MaxMembers; n++ {
+		if n%long.Pick(23, 1) != 0 && n > 8 && n != MaxMembers {
+			continue
+		}
 		members := ids(n, "n")
 		for i, shards := range shardCounts {
 			if (n+i)%8 != 0 && n > 8 && n != MaxMembers {

@@ -3,6 +3,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"
@@ -28,7 +30,7 @@ var (
 	restartInstances = flag.Int("restart-instances", 4_000, "instances of the restart test, over all groups")
 	restartSteps     = flag.Int("restart-steps", 2, "steps of each instance of the restart test")
 	restartProfile   = flag.String("restart-profile", "", "prefix of processor profiles of the restart test, none if empty")
-	restartGroups    = flag.Int("restart-groups", 16, "groups of the restart test")
+	restartGroups    = flag.Int("restart-groups", 0, "groups of the restart test; 0 means 3, or 16 in the long form")
 	restartLog       = flag.Int("restart-log", 256<<10, "bytes of log behind each snapshot of the restart test")
 )
 
@@ -290,18 +292,19 @@ func profile(t *testing.T, phase string) (stop func()) {
 // docs/benchmarks.md has the times for larger numbers, which would take too long in
 // every run.
 func TestRestartWithManyInstances(t *testing.T) {
+	count := cmp.Or(*restartGroups, long.Pick(3, 16))
 	m := &manyInstances{t: t, dir: t.TempDir(), spec: orderPayload(t), voters: []string{"a"}}
-	m.fill(*restartGroups, *restartInstances, *restartSteps)
+	m.fill(count, *restartInstances, *restartSteps)
 	for _, from := range []string{"logs", "snapshots", "snapshots and log"} {
 		if from == "snapshots and log" {
-			m.grow(*restartGroups, *restartInstances, *restartSteps, *restartLog)
+			m.grow(count, *restartInstances, *restartSteps, *restartLog)
 		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		stop := profile(t, strings.ReplaceAll(from, " ", "-"))
 		cpu, begin := cpuTime(t), time.Now()
 		st := m.open()
-		groups, machines := m.start(st, *restartGroups)
+		groups, machines := m.start(st, count)
 		took, cpu := time.Since(begin), cpuTime(t)-cpu
 		stop()
 		runtime.ReadMemStats(&after)
@@ -309,11 +312,11 @@ func TestRestartWithManyInstances(t *testing.T) {
 		for _, machine := range machines {
 			total += machine.Stats().Instances
 		}
-		if want := *restartInstances / *restartGroups * *restartGroups; total != want {
+		if want := *restartInstances / count * count; total != want {
 			t.Errorf("%d instances, want %d", total, want)
 		}
 		t.Logf("from %s: %d instances in %d groups serve after %v and %v of processor time, with %d MiB of heap",
-			from, total, *restartGroups, took.Round(time.Millisecond), cpu, after.HeapAlloc>>20)
+			from, total, count, took.Round(time.Millisecond), cpu, after.HeapAlloc>>20)
 		for _, g := range groups {
 			if err := g.Snapshot(context.Background()); err != nil {
 				t.Error(err)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // module is a module whose only package is tested with spextest. Its specification is in a
@@ -90,6 +92,7 @@ func goCommand(dir string, args ...string) *exec.Cmd {
 
 // go test repeats the cached result of a run until a specification or a model changes.
 func TestResultsOfTheCache(t *testing.T) {
+	long.Only(t) // links three programs
 	dir, put := newModule(t, module)
 	goTest := func() (out string, ok bool) {
 		t.Helper()

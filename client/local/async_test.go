@@ -15,6 +15,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -76,6 +77,9 @@ func TestAsyncDirOutlivesOutages(t *testing.T) {
 		{name: "longer, and the steps are chained", outage: fsm.DedupeWindow + time.Hour, restarts: 1, deaf: true, chained: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if tt.outage > fsm.DedupeWindow && !tt.other {
+				long.Only(t) // the retries of a day take seconds
+			}
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
 				afterOtherBubbles()

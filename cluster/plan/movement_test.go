@@ -5,11 +5,14 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // In an even spread, a node that joins receives its share, a node that leaves loses its replicas,
 // and nothing else moves: no plan needs fewer moves.
 func TestMovementIsTheLeastPossible(t *testing.T) {
+	long.Checks(t, 25)
 	rapid.Check(t, func(t *rapid.T) {
 		nodes, shards, replicas := rapid.IntRange(2, 8).Draw(t, "nodes"), rapid.IntRange(1, 24).Draw(t, "shards"), rapid.IntRange(1, 3).Draw(t, "replicas")
 		w := newWorld(rapid.Uint64().Draw(t, "seed"), nodes, shards, replicas)
@@ -130,6 +133,7 @@ func large(t rapid.TB) *world {
 // The planner handles a large cluster within a fraction of the loop's second, also when ten nodes
 // died at once.
 func TestLargeCluster(t *testing.T) {
+	long.Only(t)
 	w := large(t)
 	for i := range 10 {
 		w.s.Nodes[7*i].Alive, w.s.Nodes[7*i].SilentFor = false, time.Hour

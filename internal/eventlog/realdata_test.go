@@ -2,21 +2,17 @@ package eventlog
 
 import (
 	"iter"
-	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/spec"
 )
 
-// realLog opens a log in the directory that SPEX_DATA names.
-func realLog(t *testing.T, file string, opts Options) iter.Seq2[Case, error] {
+// realLog opens a log in dir/logs.
+func realLog(t *testing.T, dir, file string, opts Options) iter.Seq2[Case, error] {
 	t.Helper()
-	dir := os.Getenv("SPEX_DATA")
-	if dir == "" {
-		t.Skip("SPEX_DATA is not set: it names a folder with receipt.csv, running_example.csv and other public logs")
-	}
-	l, err := Open(filepath.Join(dir, file), opts)
+	l, err := Open(filepath.Join(dir, "logs", file), opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,6 +23,7 @@ func realLog(t *testing.T, file string, opts Options) iter.Seq2[Case, error] {
 // TestRealLogs learns the first cases of public logs. Then it counts the new transitions in
 // the other cases, which a sealed model would report.
 func TestRealLogs(t *testing.T) {
+	dir := long.Data(t)
 	for _, tc := range []struct {
 		file                                                string
 		columns                                             Columns
@@ -50,7 +47,7 @@ func TestRealLogs(t *testing.T) {
 					}
 				}
 			}
-			s, err := Discover("log", count(realLog(t, tc.file, Options{Columns: tc.columns, MaxCases: tc.learn})))
+			s, err := Discover("log", count(realLog(t, dir, tc.file, Options{Columns: tc.columns, MaxCases: tc.learn})))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -60,7 +57,7 @@ func TestRealLogs(t *testing.T) {
 			}
 			var others, novel, deviating int
 			distinct := make(map[spec.Transition]bool)
-			for c, err := range count(realLog(t, tc.file, Options{Columns: tc.columns, SkipCases: tc.learn})) {
+			for c, err := range count(realLog(t, dir, tc.file, Options{Columns: tc.columns, SkipCases: tc.learn})) {
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -90,7 +87,7 @@ func TestRealLogs(t *testing.T) {
 // TestRealXES reads a gzipped log that another tool wrote.
 func TestRealXES(t *testing.T) {
 	n := 0
-	for c, err := range realLog(t, "reviewing.xes.gz", Options{}) {
+	for c, err := range realLog(t, long.Data(t), "reviewing.xes.gz", Options{}) {
 		if err != nil {
 			t.Fatal(err)
 		}

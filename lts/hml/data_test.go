@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/lts"
 )
 
@@ -27,10 +28,7 @@ type system struct {
 // that other programs found different, and none for those that they found equivalent. The files are
 // not part of this repository.
 func TestVerdictsOfOtherPrograms(t *testing.T) {
-	dir := os.Getenv("SPEX_DATA")
-	if dir == "" {
-		t.Skip("SPEX_DATA is not set: it names a directory with lts/*.jsonl, pairs of systems with verdicts, for an extra check")
-	}
+	dir := long.Data(t)
 	files, err := filepath.Glob(filepath.Join(dir, "lts", "*.jsonl"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no lts/*.jsonl in SPEX_DATA=%s (%v)", dir, err)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/lts"
 )
 
@@ -88,6 +89,7 @@ func line(n int) *lts.LTS {
 
 // A formula as deep as the system: no stack overflows, and the texts stay readable.
 func TestDeepFormula(t *testing.T) {
+	long.Only(t)
 	const n = 3000
 	l := line(n)
 	for _, e := range equivalences {

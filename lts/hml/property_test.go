@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/lts"
 )
 
@@ -19,7 +20,8 @@ func TestFormulasTellApartAtTheLeastDepth(t *testing.T) {
 	for _, e := range equivalences {
 		t.Run(e.String(), func(t *testing.T) {
 			formulas, equivalent, deepest := 0, 0, 0
-			for i := range 8 {
+			runs := long.Pick(2, 8)
+			for i := range runs {
 				rapid.Check(t, func(t *rapid.T) {
 					l := draw(t, 7)
 					if i%2 == 1 {
@@ -54,7 +56,7 @@ func TestFormulasTellApartAtTheLeastDepth(t *testing.T) {
 				})
 			}
 			t.Logf("%d formulas up to depth %d, %d equivalent pairs", formulas, deepest, equivalent)
-			if formulas < 5000 || equivalent < 1000 {
+			if formulas < 625*runs || equivalent < 125*runs {
 				t.Errorf("too few pairs for a conclusion: %d formulas, %d equivalent", formulas, equivalent)
 			}
 		})

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -13,10 +14,12 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 var (
-	damageRounds = flag.Int("damage-rounds", 3, "places that are damaged in each file and manner")
+	damageRounds = flag.Int("damage-rounds", 0, "places that are damaged in each file and manner; 0 means 1, or 3 in the long form")
 	damageSeed   = flag.Uint64("damage-seed", 1, "seed of the places")
 )
 
@@ -191,7 +194,7 @@ func TestDamagedFiles(t *testing.T) {
 			t.Run(filepath.ToSlash(name)+"/"+m.name, func(t *testing.T) {
 				var count [3]int
 				var worst uint64
-				for round := range *damageRounds {
+				for round := range cmp.Or(*damageRounds, long.Pick(1, 3)) {
 					at := rnd.IntN(size)
 					if round == 0 {
 						at = size - 1
@@ -268,7 +271,7 @@ func TestDamagedLog(t *testing.T) {
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			places := []int{len(log) - m.tail - 513, 0, len(log) / 2}
-			for range 5 * *damageRounds {
+			for range 5 * cmp.Or(*damageRounds, long.Pick(1, 3)) {
 				places = append(places, rnd.IntN(len(log)))
 			}
 			var count [3]int

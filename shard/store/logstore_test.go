@@ -8,6 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 func wantBounds(t tb, logs raft.LogStore, first, last uint64) {
@@ -155,6 +157,7 @@ func TestFirstEntryFollowsTheSnapshot(t *testing.T) {
 // Compares a log with a plain map under random appends, truncations, compactions,
 // snapshots, installs and reopenings. Then the group is removed and created again.
 func TestLogStoreAgainstModel(t *testing.T) {
+	long.Checks(t, 25)
 	eachKind(t, func(t *testing.T, id uint32) {
 		o := opts(t)
 		o.recentBytes = 8 * recentOverhead // a few entries, so that reads come from memory and from disk

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/memwatch"
@@ -51,6 +52,7 @@ func testANodeWithoutMemoryRefusesNewInstances(t *testing.T) {
 	}
 	n := 2
 	Eventually(t, "refusals by every shard", func() bool {
+		time.Sleep(time.Second) // an attempt that comes too early makes 40 instances
 		all := true
 		for range 20 { // over all shards
 			n++

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
 )
@@ -16,6 +17,7 @@ func TestDecommissionsDoNotWaitForAStoppedNode(t *testing.T) {
 }
 
 func testDecommissionsDoNotWaitForAStoppedNode(t *testing.T) {
+	long.Only(t)
 	c := Start(t, Options{Nodes: 6, Shards: 6, Configure: func(_ int, cfg *server.Config) {
 		cfg.Placement.Stabilise = 20 * time.Second // the copies are not complete when the node stops
 	}})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -51,7 +52,7 @@ func shops(c *Cluster) []*shop {
 func TestTwoReleasesUnderLoad(t *testing.T) { inBubble(t, testTwoReleasesUnderLoad) }
 
 func testTwoReleasesUnderLoad(t *testing.T) {
-	const rounds = 100
+	rounds := long.Pick(20, 100)
 	c := Start(t, Options{Shards: 2})
 	two := shops(c)
 	specs := map[string]func(*typesv1.Specification){"own": isModel, "learned": nil}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/certs"
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/server"
 )
 
@@ -134,6 +135,7 @@ func (w *writer) end(t testing.TB, before int64) {
 func TestSwitchTLSOnAndRotate(t *testing.T) { inBubble(t, testSwitchTLSOnAndRotate) }
 
 func testSwitchTLSOnAndRotate(t *testing.T) {
+	long.Only(t) // restarts nodes 18 times under load
 	files, ca := newSecrets(t)
 	var tls server.TLS
 	c := Start(t, Options{Shards: 1, Configure: func(_ int, cfg *server.Config) { cfg.TLS = tls }})

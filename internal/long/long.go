@@ -1,0 +1,60 @@
+// Package long chooses between the short form of a test, which go test runs by default, and its long
+// form, which runs if SPEX_TEST_LONG is 1.
+//
+// .ci/run finds the tests with a long form by their calls of this package. So a call stands in the
+// function TestX itself, or in its body testX.
+package long
+
+import (
+	"flag"
+	"os"
+	"strconv"
+	"testing"
+)
+
+func enabled() bool { return os.Getenv("SPEX_TEST_LONG") == "1" }
+
+// Pick returns the value for the form that runs, such as a size or a number of rounds.
+func Pick[T any](short, long T) T {
+	if enabled() {
+		return long
+	}
+	return short
+}
+
+// Only skips a test that has no short form, unless the long forms run.
+func Only(t testing.TB) {
+	t.Helper()
+	if !enabled() {
+		t.Skip("runs with SPEX_TEST_LONG=1")
+	}
+}
+
+// Data returns the directory that SPEX_DATA names, and skips the test if it is not set.
+func Data(t testing.TB) string {
+	t.Helper()
+	dir := os.Getenv("SPEX_DATA")
+	if dir == "" {
+		t.Skip("SPEX_DATA is not set: docs/testing.md describes the directory that it names")
+	}
+	return dir
+}
+
+// Checks sets how many cases the property tests of t try in the short form. The long form keeps the
+// number of package rapid, and so does a run with -rapid.checks or RAPID_CHECKS. t must not be parallel.
+func Checks(t testing.TB, short int) {
+	t.Helper()
+	checks := flag.Lookup("rapid.checks")
+	given := os.Getenv("RAPID_CHECKS") != ""
+	flag.Visit(func(f *flag.Flag) { given = given || f == checks })
+	if enabled() || given {
+		return
+	}
+	set := func(value string) {
+		if err := checks.Value.Set(value); err != nil {
+			t.Error(err)
+		}
+	}
+	set(strconv.Itoa(short))
+	t.Cleanup(func() { set(checks.DefValue) })
+}
