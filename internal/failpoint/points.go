@@ -13,7 +13,7 @@ type Point struct {
 }
 
 // points lists all places, in the order in which a cluster reaches them. A test compares
-// the list with the calls in the code and with docs/testing.md.
+// the list with the calls in the code.
 var points = []Point{
 	{Name: "cluster/pledge-written", Window: "A member has its pledge on disk; the proposer has no answer yet."},
 	{Name: "cluster/pledges-before-bootstrap", Window: "The proposer has all pledges; the catalog has no configuration yet."},
@@ -45,7 +45,7 @@ var points = []Point{
 	{Name: "cluster/forwarded-before-reply", Window: "The leader of a shard has answered a request that a node forwarded; the node's client has no answer."},
 	{Name: "shard/proposed", Window: "The leader has handed a batch to Raft and has no answer: the entry may be on no disk, on some, or committed."},
 	{Name: "store/logs-write", Window: "Entries are about to be written to a log; none is. An error here is a failed disk.", Fallible: true},
-	{Name: "store/logs-durable", Window: "Entries are on this node's disk; its Raft does not know. On a leader no follower has them, on a follower the leader does not count them."},
+	{Name: "store/logs-durable", Window: "Entries are on this node's disk; its Raft does not know. On a leader, followers sync at the same time and may have them; on a follower, the leader does not count them."},
 	{Name: "shard/applied-before-reply", Window: "A batch is committed and applied on the leader; no waiting caller has an answer."},
 	{Name: "cluster/verdict-before-propose", Window: "Verdicts are computed; they are not proposed."},
 	{Name: "cluster/deadline-before-propose", Window: "Deadlines of instances have passed and the leader has noticed it; the timeouts and prunes are not proposed."},

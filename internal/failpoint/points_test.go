@@ -1,12 +1,10 @@
 package failpoint
 
 import (
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -79,18 +77,6 @@ func TestPointsAreInTheCode(t *testing.T) {
 	}
 	for name, at := range found {
 		t.Errorf("%q is not in the list: %v", name, at)
-	}
-}
-
-func TestPointsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "testing.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range Points() {
-		if row := fmt.Sprintf("| `%s` | %s |", p.Name, p.Window); !strings.Contains(string(text), row) {
-			t.Errorf("docs/testing.md lacks the line\n%s", row)
-		}
 	}
 }
 

@@ -1,0 +1,39 @@
+# Runs the steps of .ci/run in parallel jobs.
+name: CI
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+permissions:
+  contents: read
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+jobs:
+  check:
+    name: ${{ matrix.name }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: test, steps: test long fuzz}
+          - {name: lint, steps: format modules build reference vet staticcheck protobuf workflows vulnerabilities}
+          - {name: race, steps: race}
+          - {name: e2e, steps: e2e}
+          - {name: compatibility, steps: install compatible released}
+          - {name: chart, steps: chart}
+          - {name: browser, steps: browser}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # released commits are built from the history
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          cache: ${{ matrix.name }}
+      - run: .ci/run
+        env:
+          STEPS: ${{ matrix.steps }}
