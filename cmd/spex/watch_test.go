@@ -207,13 +207,29 @@ func TestWatchOfAnUnknownSpecification(t *testing.T) {
 	}
 }
 
+// interrupter is a terminal that interrupts a watch once it has begun.
+type interrupter struct {
+	text      strings.Builder
+	interrupt context.CancelFunc
+}
+
+func (w *interrupter) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("Watching from now on")) {
+		w.interrupt()
+	}
+	return w.text.Write(p)
+}
+
 func TestWatchInterrupted(t *testing.T) {
 	_, addr := startFakeWatch(t, &spexv1.WatchResponse{Cursor: "here"})
-	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	status, out, errs := runWatch(ctx, addr)
-	if status != cli.ExitOK || out != "" || !strings.Contains(errs, "--from here") {
-		t.Errorf("status %d, stdout %q, stderr %q", status, out, errs)
+	var out bytes.Buffer
+	errs := &interrupter{interrupt: cancel}
+	a := &cli.App{Stdout: &out, Stderr: errs, StderrTTY: true, Env: func(string) string { return "" }, Now: time.Now}
+	status := run(ctx, a, []string{"watch", "--addr", addr})
+	if status != cli.ExitOK || out.Len() > 0 || !strings.Contains(errs.text.String(), "--from here") {
+		t.Errorf("status %d, stdout %q, stderr %q", status, out.String(), errs.text.String())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 )
 
 func TestAddresses(t *testing.T) {
+	t.Cleanup(func() { clear(given) }) // or a run with -count uses up all ports
 	seen := map[string]bool{}
 	for range 20 {
 		addrs, err := Addresses(10)

@@ -76,6 +76,10 @@ func TestPeersThatDoNotReadAreCutOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-f.entered
+	// The time counts from the first byte: a busy machine takes seconds to encode the response.
+	if _, err := c.Read(make([]byte, 1)); err != nil && err != io.EOF {
+		t.Fatal(err)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	begin := time.Now()
