@@ -4,7 +4,11 @@ import (
 	"cmp"
 	"slices"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/deviationsum"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -23,7 +27,7 @@ func Deviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1
 	if req.GetOccurrences() > 0 {
 		addOccurrences(machine, req, list)
 	}
-	sortDeviations(list, req.GetOrder())
+	sortDeviations(list, req.GetOrder(), urgentFirst)
 	return list
 }
 
@@ -71,14 +75,15 @@ func addOccurrences(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, list 
 		for _, r := range page.Reports {
 			key := deviationKey{r.GetSpec().GetName(), r.GetSpec().GetVersion(), transitionOf(r.GetTransition())}
 			d := known[key]
-			if d == nil {
+			if d == nil || r.GetOrigin().GetDeviates() {
 				continue
 			}
 			if len(d.Occurrences) == 0 {
-				d.AllowedActions = r.GetJudgement().GetAllowedActions()
+				_, j := machine.Outcome(r)
+				d.AllowedActions = j.GetAllowedActions()
 			}
 			if len(d.Occurrences) < int(req.GetOccurrences()) {
-				d.Occurrences = append(d.Occurrences, &spexv1.Occurrence{Instance: r.GetStep().GetKey().GetId(), Seq: r.GetStep().GetSeq(), Time: timestampOf(r.GetTime())})
+				d.Occurrences = append(d.Occurrences, &spexv1.Occurrence{Instance: r.GetStep().GetKey().GetId(), Seq: r.GetStep().GetSeq(), Time: timestampOf(r.GetTime()), EventTime: timestampOf(r.GetEventTime())})
 			}
 			countStep(counts[key], r.GetTime())
 		}
@@ -138,14 +143,17 @@ func MergeDeviations(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListD
 
 func mergeDeviation(into, d *spexv1.DeviationInfo, occurrences int) {
 	into.Count += d.GetCount()
-	if d.GetFirstTime().AsTime().Before(into.GetFirstTime().AsTime()) {
+	into.Consequences = deviationsum.Consequences(into.GetConsequences(), d.GetConsequences())
+	into.LastStoredTime = later(into.GetLastStoredTime(), d.GetLastStoredTime())
+	if firstAt(d) < firstAt(into) {
 		into.FirstInstance, into.FirstTime, into.FirstEventTime = d.GetFirstInstance(), d.GetFirstTime(), d.GetFirstEventTime()
 	}
-	if d.GetLastTime().AsTime().After(into.GetLastTime().AsTime()) {
+	if lastAt(d) > lastAt(into) {
 		into.LastInstance, into.LastTime, into.LastEventTime = d.GetLastInstance(), d.GetLastTime(), d.GetLastEventTime()
 	}
-	// The verdicts are ordered by severity.
-	if d.GetVerdict() > into.GetVerdict() {
+	into.RunViolation = cmp.Or(into.GetRunViolation(), d.GetRunViolation())
+	if graver(d, into) > 0 {
+		into.Conformance, into.Allowed = d.GetConformance(), d.GetAllowed()
 		into.Verdict, into.Reason, into.Explanation, into.Grade = d.GetVerdict(), d.GetReason(), d.GetExplanation(), d.GetGrade()
 	}
 	if len(into.AllowedActions) == 0 {
@@ -196,19 +204,82 @@ func SelectDeviations(list []*spexv1.DeviationInfo, req *spexv1.ListDeviationsRe
 	if req.GetUnreviewed() {
 		list = slices.DeleteFunc(list, func(d *spexv1.DeviationInfo) bool { return d.GetRejection() != nil })
 	}
-	sortDeviations(list, req.GetOrder())
-	return list[:min(len(list), int(req.GetLimit()))]
+	if limit := int(req.GetLimit()); len(list) > limit {
+		sortDeviations(list, req.GetOrder(), urgentFirst)
+		list = list[:limit]
+	}
+	sortDeviations(list, req.GetOrder(), func(_, _ *spexv1.DeviationInfo) int { return 0 })
+	return list
 }
 
-func sortDeviations(list []*spexv1.DeviationInfo, order spexv1.DeviationOrder) {
+// urgentFirst decides which of equally frequent deviations stay in a list that is cut: the worst, then the latest.
+func urgentFirst(a, b *spexv1.DeviationInfo) int {
+	return cmp.Or(graver(b, a), cmp.Compare(UnixNanos(b.GetLastStoredTime()), UnixNanos(a.GetLastStoredTime())))
+}
+
+// graver is positive if a is worse than b. The verdicts too are ordered by severity.
+func graver(a, b *spexv1.DeviationInfo) int {
+	return cmp.Or(cmp.Compare(conformance.Severity(a.GetConformance()), conformance.Severity(b.GetConformance())), cmp.Compare(a.GetVerdict(), b.GetVerdict()))
+}
+
+// firstAt and lastAt return when the first and the last step of a deviation happened.
+func firstAt(d *spexv1.DeviationInfo) int64 {
+	return UnixNanos(cmp.Or(d.GetFirstEventTime(), d.GetFirstTime()))
+}
+
+func lastAt(d *spexv1.DeviationInfo) int64 {
+	return UnixNanos(cmp.Or(d.GetLastEventTime(), d.GetLastTime()))
+}
+
+func later(a, b *timestamppb.Timestamp) *timestamppb.Timestamp {
+	return timestampOf(max(UnixNanos(a), UnixNanos(b)))
+}
+
+// Overflow returns the counts of a shard's deviating steps that a request asks for, and that no deviation has.
+func Overflow(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) (list []*spexv1.DeviationOverflow) {
+	for _, o := range machine.Overflow(req.GetNamespace(), req.GetSpec()) {
+		if c := o.Counts; req.GetSpecVersion() == 0 || req.GetSpecVersion() == o.Spec.Version {
+			list = append(list, &spexv1.DeviationOverflow{
+				Spec: o.Spec.Name, SpecVersion: o.Spec.Version, LastStoredTime: timestampOf(c.GetLastStoredTime()),
+				Steps: c.GetSteps(), ForbiddenSteps: c.GetForbiddenSteps(), UnclearSteps: c.GetUnclearSteps(),
+			})
+		}
+	}
+	return list
+}
+
+// MergeOverflow adds up the overflow of several shards, in the order of the versions.
+func MergeOverflow(answers []*spexv1.ListDeviationsResponse) (list []*spexv1.DeviationOverflow) {
+	for _, answer := range answers {
+		for _, o := range answer.GetOverflow() {
+			at, found := slices.BinarySearchFunc(list, o, func(a, b *spexv1.DeviationOverflow) int {
+				return cmp.Or(cmp.Compare(a.GetSpec(), b.GetSpec()), cmp.Compare(a.GetSpecVersion(), b.GetSpecVersion()))
+			})
+			if !found {
+				list = slices.Insert(list, at, o)
+				continue
+			}
+			sum := list[at]
+			sum.Steps, sum.ForbiddenSteps, sum.UnclearSteps = sum.Steps+o.Steps, sum.ForbiddenSteps+o.ForbiddenSteps, sum.UnclearSteps+o.UnclearSteps
+			sum.LastStoredTime = later(sum.LastStoredTime, o.LastStoredTime)
+		}
+	}
+	return list
+}
+
+// sortDeviations sorts by an order, then by tie, then by name.
+func sortDeviations(list []*spexv1.DeviationInfo, order spexv1.DeviationOrder, tie func(a, b *spexv1.DeviationInfo) int) {
 	first := func(a, b *spexv1.DeviationInfo) int { return -cmp.Compare(a.GetCount(), b.GetCount()) }
 	if order == spexv1.DeviationOrder_DEVIATION_ORDER_NEWEST {
 		first = func(a, b *spexv1.DeviationInfo) int {
-			return cmp.Or(-cmp.Compare(a.GetVerdict(), b.GetVerdict()), b.GetFirstTime().AsTime().Compare(a.GetFirstTime().AsTime()))
+			return cmp.Or(graver(b, a), cmp.Compare(firstAt(b), firstAt(a)))
 		}
 	}
 	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int {
-		return cmp.Or(first(a, b), cmp.Compare(a.GetSpec(), b.GetSpec()), cmp.Compare(a.GetSpecVersion(), b.GetSpecVersion()),
+		if c := cmp.Or(first(a, b), tie(a, b)); c != 0 {
+			return c
+		}
+		return cmp.Or(cmp.Compare(a.GetSpec(), b.GetSpec()), cmp.Compare(a.GetSpecVersion(), b.GetSpecVersion()),
 			model.Compare(transitionOf(a.GetTransition()), transitionOf(b.GetTransition())))
 	})
 }

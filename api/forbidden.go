@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/lookup"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -42,7 +43,7 @@ func CheckSeal(r *spexv1.SealModelRequest) error {
 // Forbidden has the transitions of a model that its specification forbids, and what the request
 // wants done with them.
 type Forbidden struct {
-	steps []model.ForbiddenStep
+	steps []model.Transition
 	ask   *spexv1.Forbidden
 }
 
@@ -54,16 +55,57 @@ func FindForbidden(def *typesv1.Specification, content []model.Transition, settl
 	if err != nil {
 		return nil, err
 	}
-	f := &Forbidden{ask: ask}
-	// If the model is too large for a complete search, forbidden transitions that the search did
-	// not find are treated as allowed.
-	f.steps, _ = model.ForbiddenSteps(s, content, -1)
-	f.steps = slices.DeleteFunc(f.steps, func(step model.ForbiddenStep) bool { return settled(step.Transition) })
+	f := &Forbidden{ask: ask, steps: slices.DeleteFunc(forbiddenIn(def, s, content), settled)}
 	if len(f.steps) == 0 || ask.GetAction() != spexv1.Forbidden_ACTION_REFUSE {
 		return f, nil
 	}
 	return nil, fsm.Errorf(typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT, "the model of %q has %s that the specification forbids:%s\nFix the program and leave these transitions out of the model, or accept them with an owner and a reason (--force)",
 		def.GetName(), count(len(f.steps)), f.lines())
+}
+
+// forbiddenIn lists the transitions of a model that its specification forbids, sorted. def and s are the same
+// specification. If a learned model is too large for a complete search, what the search did not find counts as allowed.
+func forbiddenIn(def *typesv1.Specification, s *spec.Specification, content []model.Transition) []model.Transition {
+	table := lookup.New(def)
+	found := slices.DeleteFunc(slices.Clone(content), func(t model.Transition) bool {
+		if !lookup.Judges(def) {
+			return table.HasAction(t.Action) // the search below does not look behind a forbidden step
+		}
+		_, reason := table.Find(t)
+		return reason == ""
+	})
+	if !lookup.Judges(def) {
+		steps, _ := model.ForbiddenSteps(s, content, -1)
+		for _, step := range steps {
+			found = append(found, step.Transition)
+		}
+	}
+	return model.Union(found)
+}
+
+// Warnings describes the transitions that a model allows although they look wrong and nobody has accepted them, at most
+// MaxListedTransitions.
+func Warnings(catalog *fsm.Catalog, v fsm.SpecView) (list []string) {
+	content, _, _ := catalog.ModelTransitions(v.Key)
+	table, settled, byName := lookup.New(v.Definition), Settled(catalog, v.Key), lookup.Judges(v.Definition)
+	var match lookup.Match
+	if !byName {
+		match, _ = table.Match(content)
+	}
+	for _, t := range content {
+		warning := ""
+		if others := match.Misnamed[t]; others != nil {
+			warning = table.Misnaming(t, others)
+		} else if v.Model.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && (byName || !table.HasAction(t.Action)) {
+			if _, reason := table.Find(t); reason != "" {
+				warning = fmt.Sprintf("The model allows %s, which the specification forbids: accept it, or remove it with `spex model import --replace`.", t)
+			}
+		}
+		if warning != "" && len(list) < MaxListedTransitions && !settled(t) {
+			list = append(list, warning)
+		}
+	}
+	return list
 }
 
 func count(n int) string {
@@ -82,22 +124,14 @@ func (f *Forbidden) lines() string {
 			fmt.Fprintf(&b, "\n  and %d more", len(f.steps)-show)
 			break
 		}
-		fmt.Fprintf(&b, "\n  %s", s.Transition)
+		fmt.Fprintf(&b, "\n  %s", s)
 	}
 	return b.String()
 }
 
 // Listed returns the first forbidden transitions for an answer, at most MaxListedTransitions.
 func (f *Forbidden) Listed() []*typesv1.Transition {
-	return transitions(f.all()[:min(len(f.steps), MaxListedTransitions)])
-}
-
-func (f *Forbidden) all() []model.Transition {
-	list := make([]model.Transition, len(f.steps))
-	for i, s := range f.steps {
-		list[i] = s.Transition
-	}
-	return list
+	return transitions(f.steps[:min(len(f.steps), MaxListedTransitions)])
 }
 
 // EndSeal returns the change that the end of a seal makes to the model. It leaves out the forbidden
@@ -107,14 +141,14 @@ func (f *Forbidden) EndSeal() *statev1.ModelImport {
 	if f.ask.GetAction() == spexv1.Forbidden_ACTION_ACCEPT {
 		f.accept(end)
 	} else {
-		end.LeftOut = transitions(f.all())
+		end.LeftOut = transitions(f.steps)
 	}
 	return end
 }
 
 // accept records who accepts the forbidden transitions, and why.
 func (f *Forbidden) accept(i *statev1.ModelImport) {
-	i.Owner, i.Reason, i.Forbidden = f.ask.GetOwner(), f.ask.GetReason(), transitions(f.all())
+	i.Owner, i.Reason, i.Forbidden = f.ask.GetOwner(), f.ask.GetReason(), transitions(f.steps)
 }
 
 // Settled returns a function that reports whether somebody has accepted a transition of

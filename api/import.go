@@ -48,7 +48,7 @@ func Import(catalog *fsm.Catalog, v fsm.SpecView, req *spexv1.ImportModelRequest
 	}
 	switch action := req.GetForbidden().GetAction(); {
 	case action == spexv1.Forbidden_ACTION_LEAVE_OUT:
-		out := found.all()
+		out := found.steps
 		content.Transitions = slices.DeleteFunc(slices.Clone(content.Transitions), func(t *typesv1.Transition) bool {
 			return slices.Contains(out, ModelTransitions([]*typesv1.Transition{t})[0])
 		})

@@ -49,7 +49,7 @@ func Evidence(machine *fsm.Shard, c fsm.Case) (model.Versions, error) {
 	if err != nil {
 		return model.Versions{}, fmt.Errorf("the shard's copy of the specification is not valid: %w", err)
 	}
-	return model.Versions{Spec: s, Model: e.Model, Pending: e.Pending}, nil
+	return model.Versions{Spec: s, Model: e.Model, Pending: e.Pending, Accepted: e.Accepted}, nil
 }
 
 // RecordVerdict returns the command that records the judgement about the step of a case.

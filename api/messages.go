@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -19,7 +20,11 @@ func StepResponse(shard uint32, r *fsm.StepResult) *spexv1.StepResponse {
 		FromState: r.From, Action: r.Action, State: r.State, Verdict: r.Verdict, Judgement: judgement(r.Judgement),
 		Rejected: r.Rejected, Duplicate: r.Duplicate, OffModel: r.OffModel, RunViolation: r.RunViolation,
 		Spec: r.Spec.Name, SpecVersion: r.Spec.Version, ModelVersion: r.ModelVersion, Shard: shard, Index: r.Index,
-		Allowed: r.Allowed, Held: held(r.Held),
+		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin,
+	}
+	m.Explanation = explanation(r.Outcome, m.Judgement)
+	if r.Held != nil {
+		m.Explanation = explainHeld(r.Held)
 	}
 	if c := r.Context; c != nil {
 		m.Meta = c.Meta
@@ -36,6 +41,7 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 		Namespace: v.Key.Namespace, Id: v.Key.ID, Incarnation: v.Incarnation, Spec: v.Spec.Name, SpecVersion: v.Spec.Version,
 		State: v.State, Seq: v.Seq, Meta: v.Meta, CreatedAt: timestamppb.New(v.CreatedAt), UpdatedAt: timestamppb.New(v.UpdatedAt),
 		OffModel: v.OffModel, Awaiting: v.Awaiting, Shard: shard, TimedOut: v.TimedOut, RunViolation: v.RunViolation,
+		Conformance: v.Conformance, Lost: uint32(len(v.Lost)),
 	}
 	m.Deadline, m.PruneAt = timeOf(v.Deadline), timeOf(v.PruneAt)
 	if len(v.Held) > 0 {
@@ -46,9 +52,11 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 
 // Step converts a step of a history for an answer.
 func Step(s fsm.StepView) *spexv1.Step {
+	j := judgement(s.Judgement)
 	return &spexv1.Step{
 		Seq: s.Seq, FromState: s.From, Action: s.Action, State: s.State, Time: timestamppb.New(s.Time), EventTime: timeOf(s.EventTime),
-		Verdict: s.Verdict, Judgement: judgement(s.Judgement), RunViolation: s.RunViolation, Allowed: s.Allowed,
+		Verdict: s.Verdict, Judgement: j, RunViolation: s.RunViolation, Allowed: s.Allowed,
+		Conformance: s.Conformance, Explanation: explanation(s.Outcome, j), Origin: s.Origin, TimedOut: s.TimedOut,
 	}
 }
 
@@ -61,6 +69,7 @@ func Deviation(d fsm.DeviationView) *spexv1.DeviationInfo {
 		Verdict:    d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
 		FirstInstance: d.First.ID, FirstTime: timestamppb.New(d.FirstAt), LastInstance: d.Last.ID, LastTime: timestamppb.New(d.LastAt),
 		FirstEventTime: timeOf(d.FirstEvent), LastEventTime: timeOf(d.LastEvent), Allowed: d.Allowed, RunViolation: d.RunViolation,
+		Conformance: d.Conformance, Consequences: d.Consequences, LastStoredTime: timeOf(d.LastStored),
 	}
 }
 
@@ -68,7 +77,9 @@ func Deviation(d fsm.DeviationView) *spexv1.DeviationInfo {
 // judgement about it together with the deviations before it.
 func Note(catalog *fsm.Catalog, key fsm.SpecKey, d *spexv1.DeviationInfo) {
 	t := ModelTransitions([]*typesv1.Transition{d.GetTransition()})[0]
-	d.Joint = catalog.Joint(key, t)
+	if d.Joint = catalog.Joint(key, t); d.Joint.GetJoint() && d.Conformance != conformance.Forbidden {
+		d.Conformance, d.Explanation, d.Allowed = conformance.Of(conformance.Facts{Proven: true}), d.Joint.GetExplanation(), false
+	}
 	if r, ok := catalog.Review(key, t); ok && !r.Accepted {
 		d.Rejection = &spexv1.Rejection{Owner: r.Owner, Reason: r.Reason, Principal: r.Principal, Time: timestamppb.New(r.At)}
 	}
@@ -99,23 +110,42 @@ func CheckedInList(v fsm.SpecView) bool {
 func Model(catalog *fsm.Catalog, v *fsm.SpecView, counts Counts) *spexv1.GetModelResponse {
 	list, m, _ := catalog.ModelTransitions(v.Key)
 	v.Model = m
-	resp := &spexv1.GetModelResponse{Transitions: transitions(list)}
+	resp := &spexv1.GetModelResponse{Transitions: transitions(list), Warnings: Warnings(catalog, *v)}
 	if counts != nil {
 		counts.Describe(resp, v.Definition)
 	}
 	return resp
 }
 
-// Report converts a report of the shard for an answer. The caller adds what the report states about
-// the run of an instance.
+// Report converts a report of the shard for an answer. For a report of a shard, and not of the catalog,
+// the caller then calls ExplainReport.
 func Report(shard uint32, r *statev1.ReportRecord) *spexv1.Report {
-	return &spexv1.Report{
+	m := &spexv1.Report{
 		Shard: shard, Id: r.GetId(), Kind: r.GetKind(), Time: timestamppb.New(time.Unix(0, r.GetTime())),
 		Namespace: r.GetSpec().GetNamespace(), Spec: r.GetSpec().GetName(), SpecVersion: r.GetSpec().GetVersion(),
 		Instance: r.GetStep().GetKey().GetId(), Incarnation: r.GetStep().GetIncarnation(), Seq: r.GetStep().GetSeq(),
 		State: r.GetState(), Transition: proto.CloneOf(r.GetTransition()), Judgement: proto.CloneOf(judgement(r.GetJudgement())),
 		ModelMode: r.GetMode(), ModeRevision: r.GetModeRevision(), Rejected: r.GetRejected(), Deadline: timestampOf(r.GetDeadline()), Joint: proto.CloneOf(r.GetJoint()),
+		Origin: r.GetOrigin(), EventTime: timestampOf(r.GetEventTime()), AlsoDeviation: r.GetAlsoDeviation(), LossReason: r.GetLost().GetReason(),
 	}
+	switch r.GetKind() {
+	case typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION:
+		m.Conformance, m.Explanation = conformance.Of(conformance.Facts{Proven: true}), r.GetJoint().GetExplanation()
+	case typesv1.ReportKind_REPORT_KIND_LOST_STEP:
+		m.Explanation = explainLost(r.GetTransition(), m.LossReason)
+	}
+	return m
+}
+
+// ExplainReport adds to the result of Report what only the shard can say about a step that deviates or
+// proves a run violation.
+func ExplainReport(machine *fsm.Shard, r *statev1.ReportRecord, m *spexv1.Report) {
+	if r.GetJudgement() == nil && r.GetRunViolation() == nil {
+		return
+	}
+	o, j := machine.Outcome(r)
+	m.Judgement, m.RunViolation, m.Allowed = judgement(j), o.Proof, o.Conformance == conformance.New
+	m.Conformance, m.Explanation = o.Conformance, explanation(o, m.Judgement)
 }
 
 // timeOf converts a time to a timestamp, and the zero time to nil.

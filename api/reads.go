@@ -33,7 +33,11 @@ func (r *Reader) instance(namespace, id string, info *spexv1.ReadInfo) (*fsm.Ins
 	key := fsm.Key{Namespace: namespace, ID: id}
 	v, index, ok := r.Machine.InstanceAt(key)
 	if info.Index = index; !ok {
-		return nil, NoInstance(namespace, id, r.Machine.Held(key))
+		held := r.Machine.Held(key)
+		if lost := r.Machine.Lost(key); len(lost) > 0 && len(held) == 0 {
+			return nil, onlyLost(key, lost)
+		}
+		return nil, NoInstance(namespace, id, held)
 	}
 	if r.Specs != nil && !slices.Contains(r.Specs, v.Spec.Name) {
 		return nil, fsm.NotYours(key, r.Specs)
@@ -47,7 +51,7 @@ func (r *Reader) Instance(req *spexv1.GetInstanceRequest, info *spexv1.ReadInfo)
 	if err != nil {
 		return nil, err
 	}
-	return &spexv1.GetInstanceResponse{Instance: Instance(r.ID, v), Read: info, Held: Held(v.Held)}, nil
+	return &spexv1.GetInstanceResponse{Instance: Instance(r.ID, v), Read: info, Held: Held(v.Held), Lost: lostSteps(v.Lost)}, nil
 }
 
 // HistoryTokens converts between a page token and the step with which the page begins. The
@@ -69,7 +73,7 @@ func (r *Reader) History(req *spexv1.GetHistoryRequest, info *spexv1.ReadInfo, t
 		next = v.Seq
 	}
 	if token := req.GetPageToken(); token == "" {
-		resp.Held = Held(v.Held)
+		resp.Held, resp.Lost = Held(v.Held), lostSteps(v.Lost)
 	} else {
 		incarnation, seq, ok := tokens.Open(token)
 		if !ok {

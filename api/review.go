@@ -106,7 +106,7 @@ func (r *Review) undecided(v fsm.SpecView, list []*typesv1.Transition) ([]*types
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range found.all() {
+	for _, t := range found.steps {
 		delete(kept, t)
 	}
 	return slices.DeleteFunc(slices.Clone(list), func(t *typesv1.Transition) bool { return kept[transitionOf(t)] }), nil

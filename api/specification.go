@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/model"
@@ -54,10 +55,52 @@ func Introduction(catalog *fsm.Catalog, before fsm.SpecView, namespace string, s
 	known, _, _ := catalog.ModelTransitions(before.Key)
 	old, errOld := spec.FromProto(before.Definition)
 	next, errNext := spec.FromProto(s)
-	if errOld == nil && errNext == nil {
-		i.TakenOver = transitions(model.Takeover(old, next, known))
+	if errOld != nil || errNext != nil {
+		return i
 	}
+	taken := model.Takeover(old, next, known)
+	if catalog.Cluster().FeatureLevel >= fsm.LevelLookup {
+		taken = slices.DeleteFunc(taken, among(forbiddenIn(s, next, taken)))
+		// An acceptance of a step that the old specification allowed was no exception to it, and is none to the new one.
+		holds, settled, specified := among(forbiddenIn(before.Definition, old, known), taken), Settled(catalog, before.Key), specifies(s)
+		accepted := slices.DeleteFunc(known, func(t model.Transition) bool { return !settled(t) || !holds(t) || specified(t) })
+		taken, i.Accepted = slices.DeleteFunc(taken, among(accepted)), transitions(accepted)
+	}
+	i.TakenOver = transitions(taken)
 	return i
+}
+
+// among returns a function that reports whether one of the lists has a transition.
+func among(lists ...[]model.Transition) func(model.Transition) bool {
+	all := model.Union(lists...)
+	return func(t model.Transition) bool {
+		_, found := slices.BinarySearchFunc(all, t, model.Compare)
+		return found
+	}
+}
+
+// specifies returns a function that reports whether a specification has a transition.
+func specifies(s *typesv1.Specification) func(model.Transition) bool {
+	return among(ModelTransitions(s.GetTransitions()), []model.Transition{model.Init(s.GetInitialState())})
+}
+
+// describeAcceptances adds what became of the acceptances of the previous version to the response about the version key.
+func describeAcceptances(resp *spexv1.ApplySpecificationResponse, catalog *fsm.Catalog, before, key fsm.SpecKey, s *typesv1.Specification) {
+	old, _, _ := catalog.ModelTransitions(before)
+	now, _, _ := catalog.ModelTransitions(key)
+	settled, specified, stays := Settled(catalog, before), specifies(s), among(now)
+	var kept, dropped []model.Transition
+	for _, t := range old {
+		switch {
+		case !settled(t), specified(t):
+		case stays(t):
+			kept = append(kept, t)
+		default:
+			dropped = append(dropped, t)
+		}
+	}
+	resp.AcceptancesKept, resp.AcceptancesKeptCount = transitions(kept[:min(len(kept), MaxListedTransitions)]), uint32(len(kept))
+	resp.AcceptancesDropped, resp.AcceptancesDroppedCount = transitions(dropped[:min(len(dropped), MaxListedTransitions)]), uint32(len(dropped))
 }
 
 // Applied returns the answer to ApplySpecification. It describes the applied version, and how its
@@ -69,6 +112,9 @@ func Applied(catalog *fsm.Catalog, before fsm.SpecView, namespace string, s *typ
 	}
 	if m, ok := catalog.Model(fsm.SpecKey{Namespace: namespace, Name: s.GetName(), Version: res.Version}); ok {
 		resp.ModelMode = m.Mode
+		if res.Changed && before.Model.Accepted > 0 {
+			describeAcceptances(resp, catalog, before.Key, m.Key, s)
+		}
 	}
 	if res.Changed && !res.Restored {
 		resp.TakenOver = uint32(len(i.GetTakenOver()))

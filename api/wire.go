@@ -4,6 +4,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/conformance"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -46,7 +47,7 @@ func AppendStepCommand(b []byte, principal string, r *spexv1.TransitionRequest, 
 // action; see StepResponse. It reports false, and appends nothing, if the answer has a part that only
 // package proto encodes.
 func AppendStepResponse(b []byte, shard uint32, r *fsm.StepResult, state string) ([]byte, bool) {
-	if r.Judgement != nil || r.RunViolation != nil || r.Held != nil || r.Context != nil || r.Rejected || r.OffModel {
+	if r.Judgement != nil || r.RunViolation != nil || r.Held != nil || r.Context != nil || r.Rejected || r.OffModel || r.Conformance != conformance.OK {
 		return b, false
 	}
 	b = appendUint(b, 3, r.Ref.Incarnation)
@@ -60,7 +61,8 @@ func AppendStepResponse(b []byte, shard uint32, r *fsm.StepResult, state string)
 	b = appendUint(b, 15, r.ModelVersion)
 	b = appendUint(b, 16, uint64(shard))
 	b = appendUint(b, 17, r.Index)
-	return appendBool(b, 100, r.Allowed), true
+	b = appendBool(b, 100, r.Allowed)
+	return appendString(b, 230, r.Conformance), true
 }
 
 func stringSize(field protowire.Number, v string) int {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/deviationsum"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -49,6 +52,7 @@ type version struct {
 	onPending  []*statev1.VersionedTransition
 	table      [sha256.Size]byte
 	deviations map[model.Transition]*statev1.DeviationRecord
+	overflow   *statev1.OverflowRecord
 }
 
 func (c *content) version(key *statev1.SpecKey) *version {
@@ -124,7 +128,7 @@ func (b *shardReader) read(rec *statev1.Record) error {
 			return nil // a note that the version was dropped, or its mode alone
 		}
 		v := b.version(kind.Spec.GetSpec())
-		b.current = v
+		b.current, v.overflow = v, deviationsum.Overflow(v.overflow, kind.Spec.GetOverflow())
 		if table := kind.Spec.GetFrontierTable(); v.shard.GetFrontierTable() == nil && table != nil {
 			v.table = tableHash(table)
 		} else if v.shard.GetFrontierTable() != nil {
@@ -170,24 +174,26 @@ func (v *version) deviate(d *statev1.DeviationRecord) {
 		return
 	}
 	sum := proto.CloneOf(old)
-	if worse(d.GetVerdict(), old.GetVerdict()) {
+	if worse(d, old) {
 		sum.Verdict, sum.Reason, sum.Explanation, sum.Grade = d.GetVerdict(), d.GetReason(), d.GetExplanation(), d.GetGrade()
 	}
 	sum.Count += d.GetCount()
-	if d.GetFirstTime() < old.GetFirstTime() {
+	sum.Consequences, sum.RunViolation = deviationsum.Consequences(old.GetConsequences(), d.GetConsequences()), cmp.Or(old.GetRunViolation(), d.GetRunViolation())
+	sum.LastStoredTime = max(old.GetLastStoredTime(), d.GetLastStoredTime())
+	if cmp.Or(d.GetFirstEventTime(), d.GetFirstTime()) < cmp.Or(old.GetFirstEventTime(), old.GetFirstTime()) {
 		sum.First, sum.FirstTime, sum.FirstEventTime = d.GetFirst(), d.GetFirstTime(), d.GetFirstEventTime()
 	}
-	if d.GetLastTime() > old.GetLastTime() {
+	if cmp.Or(d.GetLastEventTime(), d.GetLastTime()) > cmp.Or(old.GetLastEventTime(), old.GetLastTime()) {
 		sum.Last, sum.LastTime, sum.LastEventTime = d.GetLast(), d.GetLastTime(), d.GetLastEventTime()
 	}
 	v.deviations[t] = sum
 }
 
-func worse(a, b typesv1.Verdict) bool {
-	rank := func(v typesv1.Verdict) int {
-		return slices.Index([]typesv1.Verdict{typesv1.Verdict_VERDICT_OK, typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT}, v)
+func worse(a, b *statev1.DeviationRecord) bool {
+	severity := func(d *statev1.DeviationRecord) int {
+		return conformance.Severity(conformance.Of(conformance.Facts{Verdict: d.GetVerdict(), Reason: d.GetReason(), Grade: d.GetGrade()}))
 	}
-	return rank(a) > rank(b)
+	return cmp.Or(cmp.Compare(severity(a), severity(b)), cmp.Compare(a.GetVerdict(), b.GetVerdict())) > 0
 }
 
 // catalogReader reads the records of the catalog.
@@ -276,6 +282,9 @@ func (v *version) forShard(mine func(*statev1.Key) bool) []*statev1.Record {
 	spec := &statev1.SpecRecord{
 		Spec: v.key.Proto(), Specification: v.spec.GetSpecification(), Mode: v.model.GetMode(), ModeRevision: v.model.GetModeRevision(),
 		ModelVersion: v.model.GetVersion(), FrontierTable: v.shard.GetFrontierTable(),
+	}
+	if mine(&statev1.Key{Namespace: v.key.Namespace, Id: v.key.Name}) { // one shard gets it, whichever
+		spec.Overflow = v.overflow
 	}
 	// The deviations that are harmless together are those that the catalog judged, or else those of one shard.
 	pending := v.pending

@@ -278,13 +278,14 @@ func (n *Node) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsReq
 	}
 	found := api.MergeDeviations(answers, req)
 	limits := callctx.LimitsFrom(ctx)
-	found = slices.DeleteFunc(found, func(d *spexv1.DeviationInfo) bool {
-		key := fsm.SpecKey{Namespace: req.GetNamespace(), Name: d.GetSpec(), Version: d.GetSpecVersion()}
-		return !limits.Allow(req.GetNamespace(), d.GetSpec()) || n.catalog.machine.Deleted(key)
-	})
+	hidden := func(spec string, version uint64) bool {
+		return !limits.Allow(req.GetNamespace(), spec) || n.catalog.machine.Deleted(fsm.SpecKey{Namespace: req.GetNamespace(), Name: spec, Version: version})
+	}
+	found = slices.DeleteFunc(found, func(d *spexv1.DeviationInfo) bool { return hidden(d.GetSpec(), d.GetSpecVersion()) })
+	resp.Overflow = slices.DeleteFunc(api.MergeOverflow(answers), func(o *spexv1.DeviationOverflow) bool { return hidden(o.GetSpec(), o.GetSpecVersion()) })
 	n.noteRejections(ctx, req, found)
 	resp.Deviations = api.SelectDeviations(found, req)
-	resp.Truncated = resp.Truncated || len(resp.Deviations) == int(req.GetLimit()) && len(found) > len(resp.Deviations)
+	resp.Truncated = resp.Truncated || len(resp.Overflow) > 0 || len(resp.Deviations) == int(req.GetLimit()) && len(found) > len(resp.Deviations)
 	boundDeviations(resp)
 	return resp, nil
 }

@@ -52,7 +52,7 @@ func (n *Node) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (*sp
 		return nil, err
 	}
 	v.Model = m
-	return &spexv1.SealModelResponse{Model: n.checkedInfo(ctx, v), CatalogIndex: res.Index, Forbidden: forbidden}, nil
+	return &spexv1.SealModelResponse{Model: n.checkedInfo(ctx, v), CatalogIndex: res.Index, Forbidden: forbidden, Warnings: api.Warnings(n.catalog.machine, v)}, nil
 }
 
 // finishSeal waits until all shards have handed over what they learned, and then ends the seal

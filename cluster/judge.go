@@ -61,6 +61,8 @@ type computation struct {
 type pendingKey struct {
 	shard   uint32
 	version uint64
+	// accepted is Case.Accepted.
+	accepted int
 }
 
 type verdictKey struct {
@@ -81,7 +83,7 @@ func newJudge(before func(fsm.Case), log *slog.Logger) *judge {
 // computations. In this case, the caller should repeat the call when its signal, the
 // parameter again, is set.
 func (j *judge) judge(cluster fsm.Cluster, shard uint32, machine *fsm.Shard, c fsm.Case, again signal.Wake) (*statev1.Command, error) {
-	vk := verdictKey{api.ModelKey{Spec: c.Spec, Version: c.ModelVersion}, pendingKey{shard, c.PendingVersion}, c.Transition}
+	vk := verdictKey{api.ModelKey{Spec: c.Spec, Version: c.ModelVersion}, pendingKey{shard, c.PendingVersion, c.Accepted}, c.Transition}
 	res, known, err := j.compute(vk, machine, c, again)
 	if err != nil || !known {
 		return nil, err

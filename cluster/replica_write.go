@@ -251,12 +251,15 @@ func nextWave(steps []*spexv1.TransitionRequest, left []int, nextSeq func(fsm.Ke
 
 func (r *replica) applyWave(ctx context.Context, principal string, steps []*spexv1.TransitionRequest, wave []int, results []*spexv1.TransitionResult, failed map[fsm.Key]*fsm.Error) error {
 	cmds := make([]*statev1.Command, len(wave))
-	last := make(map[fsm.Key]string, len(wave))
+	last, level := make(map[fsm.Key]*statev1.Step, len(wave)), r.node.catalog.writeLevel()
 	for n, i := range wave {
 		cmds[n] = api.StepCommand(steps[i], callctx.LimitsFrom(ctx).In(steps[i].GetNamespace()))
 		cmds[n].Principal = principal
 		key := stepKey(steps[i])
-		cmds[n].GetStep().Behind, last[key] = last[key], steps[i].GetRequestId()
+		if before := last[key]; before != nil && level >= fsm.LevelBehind {
+			fsm.PutBehind(cmds[n].GetStep(), before, level)
+		}
+		last[key] = cmds[n].GetStep()
 	}
 	applied, err := r.group.ProposeAll(ctx, cmds)
 	if err != nil {

@@ -123,7 +123,7 @@ func (r *replica) followCatalog(ctx context.Context, models []fsm.ModelStatus) e
 			// The shard installs a specification when the first instance of it begins.
 			continue
 		}
-		if st.Installed && st.ModelVersion < m.Version {
+		if st.Behind(r.node.catalog.machine, m) {
 			if err := r.extendModel(ctx, m.Key, st.ModelVersion); err != nil {
 				errs = append(errs, fmt.Errorf("extend the model of version %d of %q: %w", m.Key.Version, m.Key.Name, err))
 				if ctx.Err() != nil {

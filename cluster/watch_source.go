@@ -58,10 +58,7 @@ func (n *Node) reportSource(id uint32) (*reportSource, error) {
 	}
 	return &reportSource{
 		id: id, node: n, group: r.group, machine: r.machine, reported: &r.reported, closing: r.ctx.Done(),
-		explain: func(rec *statev1.ReportRecord, m *spexv1.Report) {
-			m.RunViolation = r.machine.RunViolation(fsm.SpecKeyOf(rec.GetSpec()), rec.GetRunViolation())
-			m.Allowed = r.machine.Allowed(rec)
-		},
+		explain: func(rec *statev1.ReportRecord, m *spexv1.Report) { api.ExplainReport(r.machine, rec, m) },
 	}, nil
 }
 

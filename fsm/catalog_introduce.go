@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // levelIntroduce is the first feature level with the command IntroduceSpecification, which replaces
@@ -83,7 +84,30 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 	if m.content.Len() > 0 {
 		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(m.content.Len()), Principal: principal})
 	}
+	c.carryOver(m, content)
 	return Result{Value: &CatalogResult{Index: c.applied, Version: key.Version, Changed: true, Added: m.content.Len()}}
+}
+
+// carryOver gives a new model acceptances of the previous version, each with its owner, its reason and its end.
+func (c *Catalog) carryOver(m *catalogModel, i *statev1.Introduction) {
+	before, ok := c.models.Get(&catalogModel{key: SpecKey{m.key.Namespace, m.key.Name, i.GetFromVersion()}})
+	if !ok {
+		return
+	}
+	for _, t := range i.GetAccepted() {
+		r := before.review(transitionOf(t))
+		if r == nil || !r.accepted || m.content.Len() >= spec.MaxModelTransitions {
+			continue
+		}
+		m.version = 1
+		m.content.Add(r.t, m.version)
+		m.reviews.Set(r)
+		c.addEvent(m, &statev1.ModelEvent{
+			Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: 1, Principal: r.principal,
+			Owner: r.owner, Reason: r.reason, ExpiresAt: r.expiresAt, Transitions: []*typesv1.Transition{t},
+		})
+	}
+	m.recount()
 }
 
 // firstModel returns the model with which a new version begins. It has the transitions that the new version

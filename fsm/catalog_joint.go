@@ -6,6 +6,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/lookup"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -113,13 +114,13 @@ type JointTask struct {
 
 // JointTask returns at most limit deviations that the catalog's leader must judge next. Only deviations from a
 // sealed model are judged: the version of a learning model keeps changing, and each version would need new
-// judgements.
+// judgements. Steps that are looked up do not depend on each other.
 func (c *Catalog) JointTask(key SpecKey, limit int) (JointTask, bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	m, ok := c.models.Get(&catalogModel{key: key})
 	v, found := c.specs.Get(&specVersion{key: key})
-	if !ok || !found || m.mode != typesv1.ModelMode_MODEL_MODE_SEALED {
+	if !ok || !found || m.mode != typesv1.ModelMode_MODEL_MODE_SEALED || c.featureLevel >= LevelLookup && lookup.Judges(v.definition) {
 		return JointTask{}, false
 	}
 	st := m.currentJoint()

@@ -56,9 +56,9 @@ type catalogModel struct {
 	// reviews has the decisions of people about transitions.
 	reviews *btree.BTreeG[*review]
 	// unreviewed counts the deviations that nobody rejected. nextExpiry is when the next acceptance ends, 0 for
-	// never. Both are computed from the other fields.
-	unreviewed int
-	nextExpiry int64
+	// never. accepted counts the acceptances. All three are computed from the other fields.
+	unreviewed, accepted int
+	nextExpiry           int64
 	// retiring is set once the catalog retires the version. droppedBy lists the shards that have dropped it,
 	// sorted.
 	retiring  bool
@@ -78,6 +78,9 @@ func newCatalogModel(key SpecKey) *catalogModel {
 func (m *catalogModel) setMode(mode typesv1.ModelMode) {
 	m.mode, m.acknowledged, m.sealDeadline, m.held = mode, nil, 0, false
 	m.revision++
+	if mode == typesv1.ModelMode_MODEL_MODE_SEALED {
+		m.settleLearned()
+	}
 }
 
 // latest returns the most recently introduced version of a specification, deleted or not.
@@ -284,7 +287,10 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) Result {
 			continue
 		}
 		t := transitionOf(item.GetTransition())
-		if _, ok := m.content.Get(t); ok {
+		// Only a learning model hands over a deviation with the verdict OK: it took a forbidden step.
+		learnedForbidden := item.GetDeviation().GetVerdict() == typesv1.Verdict_VERDICT_OK && c.level >= LevelLookup &&
+			m.mode != typesv1.ModelMode_MODEL_MODE_SEALED && m.review(t) == nil
+		if m.content.Has(t) && !learnedForbidden {
 			// The model already has the transition. If the item is a deviation, the transition joined the model
 			// before the shard handed over the deviation.
 			continue

@@ -84,6 +84,8 @@ type ModelStatus struct {
 	Transitions  int
 	// Deviations counts the distinct deviations that are not reviewed.
 	Deviations int
+	// Accepted counts the accepted transitions.
+	Accepted int
 	// NextExpiry is when the next acceptance ends; zero means that no acceptance ends.
 	NextExpiry time.Time
 	// SealDeadline is zero unless the model is being sealed.
@@ -105,7 +107,7 @@ func (m *ModelStatus) DroppedByShard(shard uint32) bool {
 func (m *catalogModel) status() ModelStatus {
 	st := ModelStatus{
 		Key: m.key, Mode: m.mode, ModeRevision: m.revision, Version: m.version,
-		Transitions: m.content.Len(), Deviations: m.unreviewed, Acknowledged: m.acknowledged,
+		Transitions: m.content.Len(), Deviations: m.unreviewed, Accepted: m.accepted, Acknowledged: m.acknowledged,
 		Retiring: m.retiring, DroppedBy: m.droppedBy,
 	}
 	if m.sealDeadline != 0 {
@@ -263,7 +265,11 @@ func (c *Catalog) ModelContent(key SpecKey, from uint64) (*statev1.ModelContent,
 	if complete {
 		from = 0
 	}
-	return &statev1.ModelContent{Version: m.version, FromVersion: from, Transitions: m.content.Between(from, m.version), Complete: complete}, m.status(), true
+	content := &statev1.ModelContent{Version: m.version, FromVersion: from, Transitions: m.content.Between(from, m.version), Complete: complete}
+	if c.featureLevel >= LevelLookup {
+		content.Accepted = m.acceptances()
+	}
+	return content, m.status(), true
 }
 
 // ModelTransitions lists the transitions of a model in order.

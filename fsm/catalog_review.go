@@ -67,11 +67,35 @@ func (m *catalogModel) renewRevision() {
 	}
 }
 
-// recount computes unreviewed and nextExpiry from the deviations and the reviews.
-func (m *catalogModel) recount() {
-	m.unreviewed, m.nextExpiry = m.deviations.Len(), 0
+// settleLearned removes the deviations that a learning model took and that the sealed model still has, as the shards do.
+func (m *catalogModel) settleLearned() {
+	for _, d := range m.deviations.Items() {
+		if d.verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.t) {
+			m.removeDeviation(d.t)
+		}
+	}
+	m.recount()
+}
+
+// acceptances lists the accepted transitions in order.
+func (m *catalogModel) acceptances() (list []*typesv1.Transition) {
 	m.reviews.Scan(func(r *review) bool {
-		if _, deviated := m.deviations.Get(&deviation{t: r.t}); deviated && !r.accepted {
+		if r.accepted {
+			list = append(list, transitionProto(r.t))
+		}
+		return true
+	})
+	return list
+}
+
+// recount computes unreviewed, accepted and nextExpiry from the deviations and the reviews.
+func (m *catalogModel) recount() {
+	m.unreviewed, m.accepted, m.nextExpiry = m.deviations.Len(), 0, 0
+	m.reviews.Scan(func(r *review) bool {
+		if r.accepted {
+			m.accepted++
+		}
+		if _, deviated := m.deviations.Get(&deviation{t: r.t}); deviated {
 			m.unreviewed--
 		}
 		if r.expiresAt != 0 && (m.nextExpiry == 0 || r.expiresAt < m.nextExpiry) {

@@ -11,31 +11,31 @@ import (
 // order in which the steps arrive. For example, a program ships because it saw the order, and does not wait for
 // the payment. It ships too early, even if the payment happens to arrive first.
 
-// places returns the map that has, for each state and action of the specification, where the action leads.
-func (p *specState) places() *spec.Map {
-	if p.leads == nil {
-		p.leads = spec.NewMap(p.definition)
+// forbiddenAfterCause checks a step that the current state of the instance allows in the earlier state to which its
+// cause had led. If that state forbids it, it returns the transition that the step would have taken from there, else
+// nil. The check needs a history that still has the cause.
+func (s *Shard) forbiddenAfterCause(p *specState, inst *instance, t model.Transition, cause uint64) *model.Transition {
+	if cause == 0 || cause >= inst.seq || !inst.history.has(cause) {
+		return nil
 	}
-	return p.leads
+	state := inst.history.at(cause).t.To
+	if _, allowed := p.places().Leads(state, t.Action); allowed || p.model.LeavesBy(state, t.Action) {
+		return nil
+	}
+	// A state that the specification lacks was reported with the cause, and says nothing about this step.
+	if s.looksUp(p) && (!p.table().HasState(state) || p.table().Enables(state, t.Action) || t.Action == spec.Internal && t.From == t.To) {
+		return nil
+	}
+	return new(p.ledFrom(state, t))
 }
 
-// forbiddenAfterCause checks a step in the earlier state to which its cause had led. If the step is allowed in the
-// current state of the instance but not in the earlier state, it returns the transition that the step would have
-// taken from the earlier state, else nil. known is set when the model has the step. The check needs a sealed model,
-// because a learning model forbids nothing. It also needs a history that still has the cause.
-func (p *specState) forbiddenAfterCause(inst *instance, t model.Transition, known bool, cause uint64) *model.Transition {
-	if cause == 0 || cause >= inst.seq || p.mode != typesv1.ModelMode_MODEL_MODE_SEALED || !inst.history.has(cause) || !known && !p.specifies(t) {
-		return nil
+// ledFrom returns the transition that a step would have taken from a state that forbids it.
+func (p *specState) ledFrom(state string, t model.Transition) model.Transition {
+	t.From = state
+	if to, _ := p.places().Leads(state, t.Action); len(to) == 1 {
+		t.To = to[0] // if the specification has parts, those that do not take the action stay where the cause left them
 	}
-	led := &model.Transition{From: inst.history.at(cause).t.To, Action: t.Action, To: t.To}
-	to, allowed := p.places().Leads(led.From, t.Action)
-	if allowed || p.model.LeavesBy(led.From, t.Action) {
-		return nil
-	}
-	if len(to) == 1 {
-		led.To = to[0] // if the specification has parts, those that do not take the action stay where the cause left them
-	}
-	return led
+	return t
 }
 
 // judgedTransition returns the transition that a judgement is about.

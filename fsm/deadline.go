@@ -41,7 +41,7 @@ func (d deadline) less(o deadline) bool {
 }
 
 // deadlineGroup holds the deadlines of one kind, in order, of all instances of a specification version that are in
-// one state. The shard acts only on deadlines that count (see specState.counts). Whether a deadline counts depends on
+// one state. The shard acts only on deadlines that count (see Shard.counts). Whether a deadline counts depends on
 // the specification, its model and the state, but not on the instance. So all deadlines of a group count, or none
 // does. The shard checks this when it looks for a deadline, so that a change of a model need not update any instance.
 //
@@ -105,26 +105,14 @@ func (r *instanceRules) mayPrune(state string) bool {
 	return false
 }
 
-// ended reports whether the state is terminal as far as the model knows: a transition leads there and none leads
-// away. While the model learns, the transitions that the shard has learned count as part of the model. A state that
-// the model does not know at all is not terminal: an instance that left the model need not be finished.
-func (p *specState) ended(state string) bool {
-	if p.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-		return p.model.Reaches(state) && !p.model.Leaves(state)
-	}
-	return (p.model.Reaches(state) || p.learned.Reaches(state)) && !p.model.Leaves(state) && !p.learned.Leaves(state)
-}
-
 // counts reports whether the deadlines of instances in the state count now: the shard acts only on deadlines that
-// count. In doubt they do not count. So while the model is not sealed, no instance is pruned for being in a terminal
-// state. And an instance in a state that no instance has left yet does not time out, unless the specification lets
-// instances in terminal states time out.
-func (p *specState) counts(kind deadlineKind, state string) bool {
+// count. If it is in doubt whether the state is terminal, an instance neither times out nor is pruned for that.
+func (s *Shard) counts(p *specState, kind deadlineKind, state string) bool {
 	if kind == timeoutDeadline {
-		return p.rules.inTerminal || !p.ended(state)
+		return p.rules.inTerminal || s.endingOf(p, state) == unfinished
 	}
 	if p.rules.prunable == typesv1.PrunableStates_KIND_TERMINAL {
-		return p.mode == typesv1.ModelMode_MODEL_MODE_SEALED && p.ended(state)
+		return s.endingOf(p, state) == finished
 	}
 	return p.rules.mayPrune(state)
 }
@@ -156,7 +144,7 @@ func (s *Shard) deadlineOf(kind deadlineKind, inst *instance) (at int64, ok bool
 func (s *Shard) pastDeadline(kind deadlineKind, inst *instance) (at int64, over bool) {
 	p := s.spec(inst.spec)
 	at, ok := s.deadlineOf(kind, inst)
-	return at, ok && s.now > at && p.counts(kind, inst.state)
+	return at, ok && s.now > at && s.counts(p, kind, inst.state)
 }
 
 // schedule adds the deadlines of an instance to the index, and unschedule removes them. Every change of the
@@ -247,7 +235,7 @@ func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 		return true
 	})
 	s.deadlines.Scan(func(g *deadlineGroup) bool {
-		if !s.spec(g.spec).counts(g.kind, g.state) {
+		if !s.counts(s.spec(g.spec), g.kind, g.state) {
 			return true
 		}
 		g.members.Scan(func(d deadline) bool {

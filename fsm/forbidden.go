@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -27,21 +28,42 @@ func (p *specState) specifies(t model.Transition) bool {
 	return ok
 }
 
-// countForbidden counts a step among the deviations although a learning model accepted it. The verdict of the
-// step stays OK.
-func (s *Shard) countForbidden(p *specState, key Key, in *instance, v *violation) {
-	seq := v.record.GetSeq()
-	at := in.history.at(seq)
-	ref := StepRef{Key: key, Incarnation: in.incarnation, Seq: seq}
-	d := &deviation{t: *at.t, verdict: typesv1.Verdict_VERDICT_OK, first: ref, firstAt: at.time, firstEvent: s.eventOf(at), run: v.record}
-	if old, ok := p.deviations.Get(d); ok {
-		*d = *old
-	} else if p.deviations.Len() >= MaxDeviations {
+// noteTaken records the conformance of a step with the verdict OK. A run proves nothing after its first violation, so
+// noteTaken also finds the later steps whose action the specification lacks.
+func (s *Shard) noteTaken(p *specState, key Key, in *instance, seq uint64) {
+	if in.trail == nil {
+		s.noteConformance(p, in, conformance.OK)
 		return
 	}
-	d.count++
-	d.last, d.lastAt, d.lastEvent = ref, at.time, s.eventOf(at)
-	p.deviations.Set(d)
+	c, _ := p.conformanceAt(&in.history, in.trail, seq)
+	st := *in.history.at(seq)
+	if c == conformance.OK && s.level >= LevelLookup && s.learns(p) && !s.looksUp(p) && !p.table().HasAction(st.t.Action) && !p.exempts(*st.t) {
+		st.judgement = &typesv1.Judgement{Verdict: st.verdict, Reason: model.ReasonActionNotInSpec, SpecVersion: p.key.Version, ModelVersion: p.modelVersion}
+		in.history.set(seq, st)
+		c, _ = p.conformanceAt(&in.history, in.trail, seq)
+		s.reportViolations(p, key, in, []*violation{{record: &statev1.RunViolationRecord{
+			Kind: typesv1.RunViolationKind_RUN_VIOLATION_KIND_FORBIDDEN, Seq: seq, FoundSeq: seq, Action: st.t.Action, WhileLearning: true,
+		}}})
+	}
+	s.noteConformance(p, in, c)
+}
+
+// forbidByRun makes the last step of an instance a deviation if the sealed model has it and the run forbids it. Then the
+// last step that the model did not have is its origin: that one led to the wrong state.
+func (s *Shard) forbidByRun(p *specState, in *instance) {
+	v := in.trail.provedBy(in.seq)
+	if v == nil || v.record.GetWhileLearning() || s.level < LevelLookup || in.history.at(in.seq).verdict != typesv1.Verdict_VERDICT_OK {
+		return
+	}
+	st := *in.history.at(in.seq)
+	st.verdict = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+	st.judgement = &typesv1.Judgement{Verdict: st.verdict, Reason: model.ReasonRunViolation, Rule: string(model.RuleN), SpecVersion: p.key.Version, ModelVersion: p.modelVersion}
+	for seq := in.seq - 1; in.history.has(seq) && st.origin == nil; seq-- {
+		if o := p.originAt(in, seq); o.GetDeviates() {
+			st.origin = o
+		}
+	}
+	in.history.set(in.seq, st)
 }
 
 // settleForbidden removes deviations that a learning model accepted and that the sealed model still has: a
@@ -52,56 +74,6 @@ func (s *Shard) settleForbidden(p *specState) {
 			p.deviations.Delete(d)
 		}
 	}
-}
-
-// allows reports whether the specification allows a step that the model did not know. The answer does not
-// depend on what else the model knows.
-func (p *specState) allows(t model.Transition, v typesv1.Verdict, j *typesv1.Judgement) bool {
-	switch v {
-	case typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
-		return p != nil && model.Allowed(p.specifies(judgedTransition(t, j)), j.GetGrade(), j.GetReason())
-	}
-	return false
-}
-
-// rejects applies the error policy of the specification to a verdict. By default it rejects only steps that the
-// specification does not allow.
-func (p *specState) rejects(t model.Transition, v typesv1.Verdict, j *typesv1.Judgement) bool {
-	var policy *typesv1.ErrorPolicy
-	if p != nil {
-		policy = p.definition.GetErrorPolicy()
-	}
-	still := policy.GetDeviationStillEquivalent() == typesv1.ErrorAction_ERROR_ACTION_REJECT
-	gap := policy.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_REJECT ||
-		policy.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED && still
-	switch v {
-	case typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT:
-		switch {
-		case p != nil && p.specifies(judgedTransition(t, j)):
-			return gap
-		case j.GetReason() == model.ReasonActionNotEnabled: // a part of the specification forbids it
-			return rejectsForbidden(policy)
-		}
-		return still
-	case typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
-		if p.allows(t, v, j) {
-			return gap
-		}
-		return rejectsForbidden(policy)
-	}
-	return false
-}
-
-// rejectsForbidden applies the error policy to a step that the specification does not allow.
-func rejectsForbidden(p *typesv1.ErrorPolicy) bool {
-	return p.GetDeviationNotEquivalent() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
-}
-
-// Allowed reports whether the specification allows the step that a report of a deviation is about.
-func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.spec(SpecKeyOf(r.GetSpec())).allows(transitionOf(r.GetTransition()), r.GetJudgement().GetVerdict(), r.GetJudgement())
 }
 
 // StepContext describes the instance of a deviating step, for the person who reviews the deviation.

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
+	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -67,7 +69,7 @@ func (p *specState) installFrontiers(t *statev1.FrontierTable) error {
 	fs, err := frontiersOf(p.key.Name, t)
 	if err == nil {
 		p.frontiers, p.frontierTable = fs, t
-		p.inWords = sync.OnceValue(func() *model.Frontiers { return frontiersInWords(fs, p.definition) })
+		p.namedFrontiers = sync.OnceValue(func() *model.Frontiers { return frontiersInWords(fs, p.definition) })
 	}
 	return err
 }
@@ -84,44 +86,88 @@ type trail struct {
 	violations []*violation
 }
 
-// violation records which step proves that the run violates the specification, and has the message about it.
+// violation records which step proves that the run violates the specification, and has the message about it once
+// a reader has asked for it.
 type violation struct {
 	record  *statev1.RunViolationRecord
-	message *typesv1.RunViolation
+	message atomic.Pointer[typesv1.RunViolation]
+}
+
+// message returns the message about a violation, and nil for nil.
+func (p *specState) message(v *violation) *typesv1.RunViolation {
+	if v == nil {
+		return nil
+	}
+	if v.message.Load() == nil {
+		v.message.Store(p.explain(v.record))
+	}
+	return v.message.Load()
 }
 
 // followHistory follows the kept history of an instance. The machine knows where the instance began only if the
 // history still has the initialisation, and if the initialisation leads to the initial state of the specification
 // or is in the model.
-func (p *specState) followHistory(in *instance, learning bool) *trail {
+func (s *Shard) followHistory(p *specState, in *instance, learning bool) *trail {
 	t := &trail{at: p.share(p.frontiers.Anywhere()), anywhere: true, from: max(2, in.history.first)}
 	if in.history.has(1) {
-		if first := in.history.at(1); first.verdict == typesv1.Verdict_VERDICT_OK || first.t.To == p.definition.GetInitialState() {
+		if first := in.history.at(1); first.verdict == typesv1.Verdict_VERDICT_OK && !p.exempts(*first.t) || first.t.To == p.definition.GetInitialState() {
 			t.at, t.anywhere = p.share(p.frontiers.Start()), false
 		}
 	}
 	for seq := t.from; seq <= in.seq; seq++ {
-		p.followStep(t, in, seq, learning)
+		s.followStep(p, t, in, seq, learning)
 	}
 	return t
 }
 
 // followStep follows one step of the history, which must be the next one. It changes the trail t, so the caller must
 // own t.
-func (p *specState) followStep(t *trail, in *instance, seq uint64, learning bool) {
+func (s *Shard) followStep(p *specState, t *trail, in *instance, seq uint64, learning bool) {
 	action := in.history.at(seq).t.Action
 	before := t.at
 	t.at = p.share(p.frontiers.Step(before, action))
 	kind := kindOf(t.at.Violation())
-	if kind == kindOf(before.Violation()) {
+	violates := kind != kindOf(before.Violation())
+	if s.level >= LevelLookup && before.Violation() != model.Forbidden && s.excuses(p, in, seq, violates, learning) {
+		p.resume(t, before, in.history.at(seq).t.To)
+		return
+	}
+	if !violates {
 		return
 	}
 	rec := &statev1.RunViolationRecord{Kind: kind, Seq: seq, FoundSeq: in.seq, Action: action, Actions: seq - t.from, Anywhere: t.anywhere, WhileLearning: learning}
 	rec.Before, _ = before.MarshalBinary() // never fails
-	for s := max(t.from, in.history.first, seq-min(seq, lastActions)); s < seq; s++ {
-		rec.LastActions = append(rec.LastActions, in.history.at(s).t.Action)
+	for at := max(t.from, in.history.first, seq-min(seq, lastActions)); at < seq; at++ {
+		rec.LastActions = append(rec.LastActions, in.history.at(at).t.Action)
 	}
-	t.violations = append(slices.Clip(t.violations), &violation{record: rec, message: p.explain(rec)})
+	t.violations = append(slices.Clip(t.violations), &violation{record: rec})
+}
+
+// excuses reports whether a step is fine whatever the run says: a look-up allowed it, or a person did.
+func (s *Shard) excuses(p *specState, in *instance, seq uint64, violates, learning bool) bool {
+	st := in.history.at(seq)
+	switch {
+	case s.looksUp(p):
+		return violates && conformance.Of(p.facts(*st.t, st.verdict, st.judgement)) != conformance.Forbidden
+	case st.verdict != typesv1.Verdict_VERDICT_OK:
+		return false
+	}
+	// A sealed model that had all steps of a forbidden run had one of them by an acceptance, which may have expired.
+	return p.exempts(*st.t) || violates && !learning && !in.history.leftModel(seq) && (seq < in.seq || !in.offModel)
+}
+
+// resume moves a trail past an excused step to a state. If the program continues from there as usual, the instance may be
+// anywhere in the specification. Otherwise the step counts as far as the specification allows it.
+func (p *specState) resume(t *trail, before model.Frontier, state string) {
+	switch {
+	case p.table().HasState(state) || p.continuesFrom(state):
+		t.at, t.anywhere = p.share(p.frontiers.Anywhere()), true
+		if before.Violation() != model.NoViolation {
+			t.at.Strict = nil // so that the weaker violation is not found again
+		}
+	case t.at.Violation() != before.Violation():
+		t.at = before
+	}
 }
 
 // share saves memory: a set with one place, or with all places, becomes a part of the array that all instances
@@ -154,6 +200,9 @@ func kindOf(v model.Violation) typesv1.RunViolationKind {
 // word it differently.
 func (p *specState) explain(rec *statev1.RunViolationRecord) *typesv1.RunViolation {
 	m := &typesv1.RunViolation{Kind: rec.GetKind(), Seq: rec.GetSeq(), FoundSeq: rec.GetFoundSeq(), WhileLearning: rec.GetWhileLearning()}
+	if p != nil && len(rec.GetBefore()) == 0 { // see noteTaken
+		m.Explanation = p.wordsFor(model.Transition{Action: rec.GetAction()}, model.ReasonActionNotInSpec).explanation
+	}
 	var before model.Frontier
 	if p == nil || p.frontiers == nil || before.UnmarshalBinary(rec.GetBefore()) != nil {
 		return m
@@ -162,7 +211,7 @@ func (p *specState) explain(rec *statev1.RunViolationRecord) *typesv1.RunViolati
 	if rec.GetKind() == typesv1.RunViolationKind_RUN_VIOLATION_KIND_FORBIDDEN {
 		v = model.Forbidden
 	}
-	m.Explanation = p.inWords().Explain(before, int(rec.GetActions()), rec.GetLastActions(), rec.GetAction(), v, rec.GetAnywhere())
+	m.Explanation = p.namedFrontiers().Explain(before, int(rec.GetActions()), rec.GetLastActions(), rec.GetAction(), v, rec.GetAnywhere())
 	return m
 }
 
@@ -187,73 +236,72 @@ func frontiersInWords(stored *model.Frontiers, definition *typesv1.Specification
 // instance once the instance leaves the model. It changes the instance, so the caller must own it. A specification
 // that was installed without a frontier table gets one later; until then followRun does nothing.
 func (s *Shard) followRun(p *specState, key Key, in *instance, leaves bool) {
-	var t *trail
+	s.reportViolations(p, key, in, s.advanceRun(p, in, leaves))
+}
+
+// advanceRun is followRun without the reports. It returns the violations that it found.
+func (s *Shard) advanceRun(p *specState, in *instance, leaves bool) []*violation {
 	known := 0
-	learning := s.learns(p) && !in.offModel
+	learning := s.learns(p) && !s.looksUp(p) && (!in.offModel || s.level >= LevelLookup)
 	switch {
 	case p.frontiers == nil:
-		return
+		return nil
 	case in.trail != nil:
-		t = &trail{}
-		*t = *in.trail
-		known = len(t.violations)
-		p.followStep(t, in, in.seq, learning)
-	case leaves || in.offModel:
-		t = p.followHistory(in, learning)
+		in.trail, known = new(*in.trail), len(in.trail.violations)
+		s.followStep(p, in.trail, in, in.seq, learning)
+	case leaves || in.offModel && !s.looksUp(p):
+		in.trail = s.followHistory(p, in, learning)
 	default:
-		return
+		return nil
 	}
-	in.trail = t
-	for _, v := range t.violations[known:] {
-		at := in.history.at(v.record.GetSeq())
-		s.report(&statev1.ReportRecord{
-			Kind: typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, Spec: in.spec.Proto(), State: in.state,
-			Step:       StepRef{Key: key, Incarnation: in.incarnation, Seq: v.record.GetSeq()}.Proto(),
-			Transition: transitionProto(*at.t), RunViolation: v.record,
-			Rejected: !learning && (s.level < levelCounts || in.leftModel(v.record.GetSeq())) && rejectsForbidden(p.definition.GetErrorPolicy()),
-		})
+	return in.trail.violations[known:]
+}
+
+// reportViolations reports violations of the run of an instance, and counts those that a learning model took.
+func (s *Shard) reportViolations(p *specState, key Key, in *instance, found []*violation) {
+	for _, v := range found {
+		seq, learning := v.record.GetSeq(), v.record.GetWhileLearning()
+		o := s.occurrenceAt(p, key, in, seq)
+		r := &statev1.ReportRecord{
+			Kind: typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, Spec: in.spec.Proto(), State: in.state, Step: o.ref.Proto(),
+			Transition: transitionProto(o.t), RunViolation: v.record, Origin: o.origin,
+			Rejected: !learning && (s.level < levelCounts || in.history.leftModel(seq)) && rejectsForbidden(p.definition.GetErrorPolicy()),
+		}
+		if s.level >= LevelLookup {
+			r.EventTime, r.AlsoDeviation = o.event, !learning && in.history.at(seq).verdict != typesv1.Verdict_VERDICT_OK
+		}
+		s.report(r)
 		if learning {
-			s.countForbidden(p, key, in, v)
+			o.proof = v.record
+			s.countLearned(p, o)
 		}
 	}
 }
 
-// leftModel reports whether a step of the instance, up to seq, was not in the model. If all steps were in the model,
-// the model itself allows what the specification forbids, and a person has answered for it.
-func (in *instance) leftModel(seq uint64) bool {
-	for at := in.history.first; at <= seq && in.history.has(at); at++ {
-		if in.history.at(at).verdict != typesv1.Verdict_VERDICT_OK {
-			return true
-		}
-	}
-	return false
-}
-
-// violationBy returns the strongest violation that was found at a step or before it. The result here reports whether
-// a violation was found at exactly this step, and not while the model was learning.
-func (t *trail) violationBy(seq uint64) (m *typesv1.RunViolation, here bool) {
+// foundBy returns the strongest violation that was found at a step or before it.
+func (t *trail) foundBy(seq uint64) (found *violation) {
 	if t == nil {
-		return nil, false
+		return nil
 	}
 	for _, v := range t.violations {
 		if v.record.GetFoundSeq() <= seq {
-			m, here = v.message, here || v.record.GetFoundSeq() == seq && !v.record.GetWhileLearning()
+			found = v
 		}
 	}
-	return m, here
+	return found
 }
 
-// violationOf returns the strongest violation that a step proves.
-func (t *trail) violationOf(seq uint64) (m *typesv1.RunViolation) {
+// provedBy returns the strongest violation that a step proves.
+func (t *trail) provedBy(seq uint64) (found *violation) {
 	if t == nil {
 		return nil
 	}
 	for _, v := range t.violations {
 		if v.record.GetSeq() == seq {
-			m = v.message
+			found = v
 		}
 	}
-	return m
+	return found
 }
 
 // write adds the trail to the record of its instance.
@@ -282,7 +330,7 @@ func (p *specState) restoreTrail(rec *statev1.InstanceRecord) (*trail, error) {
 	}
 	t.at = p.share(t.at)
 	for _, v := range rec.GetRunViolations() {
-		t.violations = append(t.violations, &violation{record: v, message: p.explain(v)})
+		t.violations = append(t.violations, &violation{record: v})
 	}
 	return t, nil
 }

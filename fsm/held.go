@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -79,6 +80,20 @@ func (h *heldSteps) find(id string) (heldStep, bool) {
 		}
 	}
 	return heldStep{}, false
+}
+
+// firstCause follows the held causes of the step at an index back to one that waits for no held step, and returns its
+// index. Steps that wait for each other in a circle have no such cause: then it returns one of them.
+func (h *heldSteps) firstCause(i int) int {
+	visited := make([]bool, len(h.steps))
+	for !visited[i] {
+		visited[i] = true
+		after := h.steps[i].cmd.GetAfter()
+		if cause := slices.IndexFunc(h.steps, func(st heldStep) bool { return slices.Contains(after, st.cmd.GetRequestId()) }); cause >= 0 {
+			i = cause
+		}
+	}
+	return i
 }
 
 func (st heldStep) size() int {
@@ -210,6 +225,7 @@ func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 	}
 	s.setHeld(key, append(steps, st))
 	res := s.heldAnswer(rec, key, st)
+	s.activityOf(res.Spec).Held++
 	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in
 	// turn have waited for the new step to arrive. Then release can end both holds now.
 	if took := s.release(key, ""); len(took) > 0 {
@@ -239,7 +255,7 @@ func (s *Shard) causeTimeout(rec *record) time.Duration {
 func (s *Shard) heldAnswer(rec *record, key Key, st heldStep) *StepResult {
 	res := &StepResult{
 		Ref: StepRef{Key: key}, Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
-		Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.applied,
+		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.applied,
 	}
 	if rec != nil && rec.live != nil {
 		res.Ref.Incarnation, res.Spec, res.OffModel = rec.live.incarnation, rec.live.spec, rec.live.offModel
@@ -307,33 +323,30 @@ func (s *Shard) unholdUnsure(key Key) []heldStep {
 	})
 }
 
-// takeHeld gives a held step the next number of its instance. It reports the step as lost if there is no
-// instance, if the step follows from a step of an instance that no longer exists, if the caller of the step may not
-// touch the instance, or if the step is refused.
+// takeHeld gives a held step the next number of its instance, or else records it as lost.
 func (s *Shard) takeHeld(key Key, st heldStep) (StepRef, bool) {
 	rec := s.record(key)
 	c := s.findCauses(rec, st.cmd.GetAfter())
-	if rec == nil || rec.live == nil || c.gone != "" || st.cmd.GetIncarnation() != 0 && st.cmd.GetIncarnation() != rec.live.incarnation || outside(rec, st.cmd.GetSpecs()) != nil {
-		s.reportLost(rec, key, st)
-		return StepRef{}, false
+	live := rec != nil && rec.live != nil
+	reason := typesv1.LossReason_LOSS_REASON_STATE_NEEDED
+	switch incarnation := st.cmd.GetIncarnation(); {
+	case c.gone != "", incarnation != 0 && (!live || incarnation != rec.live.incarnation):
+		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
+	case !live:
+		reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
+	case outside(rec, st.cmd.GetSpecs()) != nil:
+		reason = typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED
+	default:
+		res := s.takeStep(rec, st.cmd, s.stepBody(st.cmd), c)
+		if res.Err == nil {
+			return res.Value.(*StepResult).Ref, true
+		}
+		if res.Err.Reason == typesv1.Reason_REASON_MODEL_LIMIT {
+			reason = typesv1.LossReason_LOSS_REASON_MODEL_LIMIT
+		}
 	}
-	res := s.takeStep(rec, st.cmd, s.stepBody(st.cmd), c)
-	if res.Err != nil { // the model is full, or the action leads to several states and the step names none
-		s.reportLost(rec, key, st)
-		return StepRef{}, false
-	}
-	return res.Value.(*StepResult).Ref, true
-}
-
-func (s *Shard) reportLost(rec *record, key Key, st heldStep) {
-	of := SpecKey{Namespace: key.Namespace}
-	if rec != nil {
-		of = rec.spec
-	}
-	s.report(&statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(), State: st.cmd.GetToState(),
-		Transition: &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}, Deadline: st.until,
-	})
+	s.lose(rec, key, st, reason)
+	return StepRef{}, false
 }
 
 // Released returns the held steps that got a sequence number because this step arrived.
@@ -360,7 +373,7 @@ type EndHoldResult struct {
 
 // applyEndHold handles the steps of an identifier whose hold has ended by the time of the entry. Each gets a
 // sequence number or is reported as lost; see takeHeld. A step that got a number releases the steps that waited
-// only for that step; see release.
+// only for that step; see release. The held causes of a step come before it, even if their own holds have not ended.
 func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
 	for {
@@ -371,6 +384,9 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 		i := slices.IndexFunc(h.steps, func(st heldStep) bool { return st.until < s.now })
 		if i < 0 {
 			return Result{Value: res}
+		}
+		if s.level >= LevelLookup {
+			i = h.firstCause(i)
 		}
 		st := h.steps[i]
 		s.setHeld(key, slices.Delete(slices.Clone(h.steps), i, i+1))

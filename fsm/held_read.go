@@ -3,6 +3,7 @@ package fsm
 import (
 	"time"
 
+	"github.com/spexio/spex/internal/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -67,7 +68,7 @@ func (s *Shard) Uninitialised(namespace, after, through string, before time.Time
 		}
 		first := time.Unix(0, h.steps[0].at)
 		if rec := s.record(h.key); h.key.ID != after && first.Before(before) && (rec == nil || rec.live == nil) {
-			list = append(list, &InstanceView{Key: h.key, CreatedAt: first, UpdatedAt: first, Held: s.heldViews(rec, h.key)})
+			list = append(list, &InstanceView{Key: h.key, CreatedAt: first, UpdatedAt: first, Conformance: conformance.Pending, Held: s.heldViews(rec, h.key)})
 		}
 		return true
 	})

@@ -13,8 +13,12 @@ type step struct {
 	time      int64
 	eventTime int64
 	verdict   typesv1.Verdict
+	// timedOut is set once the next step has not come in time.
+	timedOut bool
 	// judgement is immutable. It is nil for a step that needed no judgement.
 	judgement *typesv1.Judgement
+	// origin is immutable. It is nil unless an earlier step explains why this one is forbidden.
+	origin *typesv1.Origin
 }
 
 // history has the last steps of an instance. Like chunks, a history value never changes for its readers.
@@ -44,3 +48,14 @@ func (h *history) append(s step, limit int) {
 
 // set replaces the step at a kept sequence number.
 func (h *history) set(seq uint64, s step) { h.steps.Set(int(seq-h.first), s) }
+
+// leftModel reports whether a step of the instance, up to seq, was not in the model. If all steps were in the model,
+// the model itself allows what the specification forbids, and a person has answered for it.
+func (h *history) leftModel(seq uint64) bool {
+	for at := h.first; at <= seq && h.has(at); at++ {
+		if h.at(at).verdict != typesv1.Verdict_VERDICT_OK {
+			return true
+		}
+	}
+	return false
+}

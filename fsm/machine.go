@@ -17,7 +17,7 @@ import (
 
 // FeatureLevel is the newest level of entries that this build can apply. A
 // leader proposes nothing above the level that the catalog allows.
-const FeatureLevel = 4
+const FeatureLevel = 5
 
 // levelCounts is the first feature level at which shards count transitions, and follow the runs of instances
 // while a model learns.
@@ -42,6 +42,11 @@ const levelEventTimes = 4
 
 // LevelBehind is the first feature level at which a step can name the request that must have stored the step before it.
 const LevelBehind = 4
+
+// LevelLookup is the first feature level at which a shard looks up the steps of a specification that is its own model,
+// and knows which transitions are accepted. From this level on it also releases held steps causes first, keeps lost steps
+// and timeouts with their instances, asks the specification which states are terminal, and makes room for new deviations.
+const LevelLookup = 5
 
 // maxTime bounds the clock of a machine, so that adding any of its durations to
 // a time cannot overflow.

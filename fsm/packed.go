@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -23,6 +25,8 @@ const maxPacked = 32
 type packer struct {
 	specs       numbering[SpecKey]
 	transitions numbering[model.Transition]
+	judgements  dictionary[typesv1.Judgement, *typesv1.Judgement]
+	violations  dictionary[statev1.RunViolationRecord, *statev1.RunViolationRecord]
 	buf         []byte
 }
 
@@ -35,10 +39,10 @@ type numbering[T comparable] struct {
 	numbers map[T]int
 }
 
-// number returns the number of a value. ok is false if the numbering is full.
-func (n *numbering[T]) number(v *T) (number uint64, ok bool) {
+// number returns the number of a value. ok is false if the value is new, and room values have numbers already.
+func (n *numbering[T]) number(v *T, room int) (number uint64, ok bool) {
 	i, ok := n.numbers[*v]
-	if !ok && len(n.values) < maxNumbered {
+	if !ok && len(n.values) < room {
 		if n.numbers == nil {
 			n.numbers = map[T]int{}
 		}
@@ -55,6 +59,8 @@ const (
 	packedOffModel
 	// packedInit is set when the first request of the window began the live incarnation.
 	packedInit
+	packedTrail
+	packedLost
 )
 
 // Flags of a packed request, beside its kind.
@@ -67,22 +73,22 @@ const (
 )
 
 // pack returns the packed form of a record without its key. ok is false for a record that must stay as it is: a long
-// one, and one that has left its model.
+// one, for example.
 func (p *packer) pack(r *record) (packed string, ok bool) {
 	in := r.live
-	if r.window.Len() > maxPacked || in != nil && (in.trail != nil || in.history.len() > maxPacked) {
+	if r.window.Len() > maxPacked || in != nil && in.history.len() > maxPacked {
 		return "", false
 	}
-	spec, ok := p.specs.number(&r.spec)
+	spec, ok := p.specs.number(&r.spec, maxNumbered)
 	if !ok {
 		return "", false
 	}
-	flags, first := byte(0), &requests.Request{}
+	flags, first := byte(flagIf(len(r.lost) > 0, packedLost)), &requests.Request{}
 	if r.window.Len() > 0 {
 		first = r.window.At(0)
 	}
 	if in != nil {
-		flags |= packedLive
+		flags |= packedLive | byte(flagIf(in.trail != nil, packedTrail))
 		if in.offModel {
 			flags |= packedOffModel
 		}
@@ -95,18 +101,19 @@ func (p *packer) pack(r *record) (packed string, ok bool) {
 	b = binary.AppendUvarint(b, r.incarnation)
 	b = binary.AppendVarint(b, r.deletedAt)
 	if in != nil {
-		if b, ok = p.packInstance(b, in, flags); !ok {
-			return "", false
-		}
+		b = p.packInstance(b, in, flags)
 	}
 	if b, ok = packWindow(b, r); !ok {
 		return "", false
+	}
+	if flags&packedLost != 0 {
+		b, _ = proto.MarshalOptions{}.MarshalAppend(b, &statev1.InstanceRecord{Lost: r.lost}) // never fails
 	}
 	p.buf = b
 	return string(b), true
 }
 
-func (p *packer) packInstance(b []byte, in *instance, flags byte) ([]byte, bool) {
+func (p *packer) packInstance(b []byte, in *instance, flags byte) []byte {
 	b = binary.AppendVarint(b, in.createdAt)
 	b = binary.AppendVarint(b, in.updatedAt()-in.createdAt)
 	b = packText(b, in.state)
@@ -121,24 +128,15 @@ func (p *packer) packInstance(b []byte, in *instance, flags byte) ([]byte, bool)
 	}
 	b = binary.AppendUvarint(b, in.history.first)
 	b = binary.AppendUvarint(b, uint64(in.history.len()))
-	before := in.createdAt
+	before := &step{time: in.createdAt}
 	for i := range in.history.len() {
 		st := in.history.steps.At(i)
-		t, ok := p.transitions.number(st.t)
-		if !ok || st.judgement != nil {
-			return nil, false
-		}
-		b = binary.AppendUvarint(b, t)
-		b = binary.AppendVarint(b, st.time-before)
-		before = st.time
-		if st.eventTime == 0 {
-			b = binary.AppendUvarint(b, uint64(uint32(st.verdict))<<1)
-			continue
-		}
-		b = binary.AppendUvarint(b, uint64(uint32(st.verdict))<<1|1)
-		b = binary.AppendVarint(b, st.eventTime-st.time)
+		b, before = p.packStep(b, &in.history, st, before), st
 	}
-	return b, true
+	if in.trail != nil {
+		b = p.packTrail(b, in.trail)
+	}
+	return packText(b, in.worst)
 }
 
 func packWindow(b []byte, r *record) ([]byte, bool) {
@@ -205,6 +203,7 @@ func (p *packer) unpack(key Key, packed string) *record {
 	if flags&packedLive == 0 {
 		r := &record{key: key, spec: *p.specs.values[u.uvarint()], incarnation: u.uvarint(), deletedAt: u.varint()}
 		u.window(r)
+		u.lost(r, flags)
 		return r
 	}
 	r, in := newInstance()
@@ -222,21 +221,21 @@ func (p *packer) unpack(key Key, packed string) *record {
 	in.history.first = u.uvarint()
 	n := int(u.uvarint())
 	in.history.steps.Grow(n + 1)
-	before := in.createdAt
+	st := step{time: in.createdAt}
 	for range n {
-		st := step{t: p.transitions.values[u.uvarint()], time: before + u.varint()}
-		before = st.time
-		verdict := u.uvarint()
-		if st.verdict = typesv1.Verdict(uint32(verdict >> 1)); verdict&1 != 0 {
-			st.eventTime = st.time + u.varint()
-		}
+		st = p.unpackStep(&u, &in.history, &st)
 		in.history.steps.Append(st)
 	}
+	if flags&packedTrail != 0 {
+		in.trail = p.unpackTrail(&u)
+	}
+	in.worst = u.text()
 	in.seq = in.history.first + uint64(n) - 1
 	if n > 0 && in.history.at(in.seq).t.To == in.state {
 		in.state = in.history.at(in.seq).t.To // which does not keep the packed string in memory
 	}
 	u.window(r)
+	u.lost(r, flags)
 	if flags&packedInit != 0 && r.window.Len() > 0 {
 		first := r.window.At(0)
 		in.initRequest, in.initHash = first.ID, first.Hash
@@ -334,5 +333,14 @@ func (u *unpacker) window(r *record) {
 		e.ID, e.Hash, e.Index = id, hash, index
 		r.window.Push(e)
 		before = e
+	}
+}
+
+// lost reads the lost steps, which end a record.
+func (u *unpacker) lost(r *record, flags byte) {
+	if flags&packedLost != 0 {
+		rest := &statev1.InstanceRecord{}
+		_ = proto.Unmarshal([]byte(u.data), rest) // never fails: pack has encoded it
+		r.lost = rest.GetLost()
 	}
 }

@@ -171,7 +171,7 @@ func (rs *records) ascend(from Key, visit func(*slot) bool) { rs.tree.Ascend(&sl
 // view returns a copy of the records that later changes do not affect. Another goroutine may read it with each.
 func (rs *records) view() *records {
 	rs.epoch++
-	return &records{tree: rs.tree.Copy(), packer: packer{specs: rs.specs, transitions: rs.transitions}}
+	return &records{tree: rs.tree.Copy(), packer: rs.packer}
 }
 
 // each calls visit for each record in the order of the keys, until visit returns an error.

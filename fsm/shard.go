@@ -53,6 +53,9 @@ type Shard struct {
 	// calls Apply.
 	unread  bool
 	answers answers
+	// lastLevel is the feature level of the entry before. Like activity, it is no part of the state.
+	lastLevel uint32
+	activity  activities
 }
 
 // NewShard returns the machine of an empty shard.
@@ -87,6 +90,8 @@ type record struct {
 	spec        SpecKey
 	deletedAt   int64
 	window      requests.Window
+	// lost has the held steps that could not be applied, the oldest first. It is replaced, never changed.
+	lost []*statev1.LostStepRecord
 	// slot is where the record is stored, or where it was packed. It is nil for a new record.
 	slot *slot
 	// opened is in records.recent. It is nil if the record cannot be packed. idle is set when the record may be packed,
@@ -117,6 +122,8 @@ type instance struct {
 	history history
 	// offModel is set once a step was a deviation, and stays set.
 	offModel bool
+	// worst is the worst conformance of the steps from LevelLookup on; it is empty if all were ok.
+	worst string
 	// timedOut is the sequence number of the last step whose timeout was reported, 0 for none.
 	timedOut uint64
 	// trail is nil until the instance leaves the model.
@@ -259,6 +266,10 @@ func (s *Shard) record(key Key) *record { return s.records.get(key) }
 func (s *Shard) begin(commands int) {
 	s.answers = answers{left: commands}
 	s.soonest = noDeadline
+	if s.lastLevel != 0 && s.lastLevel != s.level {
+		s.soonest = 0 // other deadlines may count now
+	}
+	s.lastLevel = s.level
 	s.records.packIdle(commands)
 	s.expire(commands)
 }

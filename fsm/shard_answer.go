@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -111,17 +112,6 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 			res.State = e.From
 		}
 	}
-	noticed := false
-	if inst := rec.live; inst != nil && inst.incarnation == e.Incarnation {
-		res.OffModel = inst.offModel
-		res.RunViolation, noticed = inst.trail.violationBy(e.Seq)
-		noticed = noticed && inst.leftModel(res.RunViolation.GetSeq())
-		if inst.history.has(e.Seq) {
-			st := inst.history.at(e.Seq)
-			res.From, res.Action, res.State = st.t.From, st.t.Action, st.t.To
-			res.Verdict, res.Judgement = st.verdict, st.judgement
-		}
-	}
 	var definition *typesv1.Specification // nil for an older incarnation
 	var sp *specState
 	if e.Incarnation == rec.incarnation {
@@ -133,13 +123,20 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 	if e.Kind == requests.Init && res.State == "" {
 		res.State = definition.GetInitialState()
 	}
-	// If the shard found a violation of the run at this step, the error policy may reject the step for the
-	// violation too. The answer reports this only once the step's own verdict is known.
-	t := model.Transition{From: res.From, Action: res.Action, To: res.State}
-	res.Allowed = sp.allows(t, res.Verdict, res.Judgement)
-	res.Rejected = sp.rejects(t, res.Verdict, res.Judgement) ||
-		noticed && res.Verdict != typesv1.Verdict_VERDICT_PENDING && rejectsForbidden(definition.GetErrorPolicy())
-	if res.Rejected || res.Allowed || res.RunViolation.GetFoundSeq() == e.Seq {
+	inst := rec.live
+	live := inst != nil && inst.incarnation == e.Incarnation
+	if live {
+		res.OffModel, res.RunViolation = inst.offModel, sp.message(inst.trail.foundBy(e.Seq))
+	}
+	if live && inst.history.has(e.Seq) {
+		st := inst.history.at(e.Seq)
+		res.From, res.Action, res.State, res.Verdict = st.t.From, st.t.Action, st.t.To, st.verdict
+		res.Outcome, res.Judgement = sp.outcomeAt(&inst.history, inst.trail, e.Seq)
+	} else {
+		res.Conformance = sp.recalled(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
+	}
+	res.Allowed, res.Rejected = res.Conformance == conformance.New, sp.rejects(res)
+	if res.Judgement != nil || res.Rejected || res.Allowed || res.RunViolation.GetFoundSeq() == e.Seq {
 		s.addContext(rec, res)
 	}
 }

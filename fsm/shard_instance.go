@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/model"
@@ -19,8 +18,9 @@ type StepResult struct {
 	// From is empty for an initialisation. It is also empty for a duplicate if neither the history nor the
 	// request window has the step any longer.
 	From, Action, State string
-	Verdict             typesv1.Verdict
-	Judgement           *typesv1.Judgement
+	Outcome
+	Verdict   typesv1.Verdict
+	Judgement *typesv1.Judgement
 	// Rejected is set when the policy of the specification rejects the verdict.
 	Rejected bool
 	// Allowed is set when the model did not know the step, but the specification allows it.
@@ -107,7 +107,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	}
 	next := &record{key: key, live: inst, incarnation: inst.incarnation, spec: inst.spec}
 	if rec != nil {
-		next.window = rec.window
+		next.window, next.lost = rec.window, rec.lost
 	}
 	res := s.storeStep(next, sp, model.Init(state), request{id: c.GetRequestId(), kind: requests.Init, hash: body.Hash, eventTime: c.GetEventTime()})
 	if res.Err == nil {
@@ -167,7 +167,8 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 		return s.outOfSequence(rec, want, c.GetRequestId(), asked)
 	}
 	if c.GetBehind() != "" {
-		if before, found := rec.window.Find(c.GetBehind()); !found || before.Incarnation != inst.incarnation || before.Seq != inst.seq {
+		before, found := rec.window.Find(c.GetBehind())
+		if !found || before.Incarnation != inst.incarnation || before.Seq != inst.seq || c.GetBehindHash() != 0 && c.GetBehindHash() != before.Hash {
 			err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "another request has stored the step %d of the instance %q, before the step that was sent with this one", inst.seq, key.ID)
 			err.CurrentSeq = inst.seq
 			return Result{Err: err}
@@ -186,33 +187,12 @@ func (s *Shard) takeStep(rec *record, c *statev1.Step, body requests.Body, follo
 	sp := s.spec(rec.live.spec)
 	t := model.Transition{From: rec.live.state, Action: c.GetAction(), To: c.GetToState()}
 	if t.To == "" {
-		to, _ := sp.places().Leads(t.From, t.Action)
-		switch len(to) {
-		case 0:
-			t.To = t.From
-		case 1:
-			t.To = to[0]
-		default:
-			return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
-				"the action %q leads from the state %q of %q to several states: name the one that the instance is in now, %s", t.Action, t.From, rec.key.ID, quoted(to))
+		var err *Error
+		if t.To, err = s.targetOf(sp, rec, t.Action); err != nil {
+			return Result{Err: err}
 		}
 	}
 	return s.storeStep(s.records.own(rec), sp, t, request{id: c.GetRequestId(), kind: requests.Step, hash: body.Hash, eventTime: c.GetEventTime(), cause: follows.last, missing: follows.missing})
-}
-
-// quoted lists names for people.
-func quoted(names []string) string {
-	var b strings.Builder
-	for i, name := range names {
-		switch {
-		case i > 0 && i == len(names)-1:
-			b.WriteString(" or ")
-		case i > 0:
-			b.WriteString(", ")
-		}
-		b.WriteString(strconv.Quote(name))
-	}
-	return b.String()
 }
 
 type request struct {
@@ -227,54 +207,39 @@ type request struct {
 }
 
 // storeStep stores a step in the record next, which the caller must own. If storeStep refuses the step, it has not
-// changed the record. Only storeStep decides whether a step is known, is learned, or awaits a verdict.
+// changed the record.
 func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req request) Result {
 	inst := next.live
-	st := step{time: s.now, eventTime: req.eventTime, verdict: typesv1.Verdict_VERDICT_OK}
-	var wait *awaitingStep
-	known, ok := sp.model.Get(t)
-	if !ok && sp.mode != typesv1.ModelMode_MODEL_MODE_SEALED {
-		known, ok = sp.learned.Get(t)
+	var r ruling
+	var err *Error
+	if s.looksUp(sp) {
+		r = s.lookUp(sp, inst, t, req)
+	} else if r, err = s.compareWithModel(sp, inst, t, req.cause); err != nil {
+		return Result{Err: err}
 	}
-	ref := StepRef{Key: next.key, Incarnation: inst.incarnation, Seq: inst.seq + 1}
-	led := sp.forbiddenAfterCause(inst, t, ok, req.cause)
-	switch {
-	case led != nil:
-		// The step is judged in the state to which its cause had led.
-		st.t, st.verdict = &t, typesv1.Verdict_VERDICT_PENDING
-		if ok {
-			st.t = &known.Transition
-		}
-		wait = &awaitingStep{ref: ref, spec: sp.key, transition: led, cause: req.cause, settled: true, modelVersion: sp.modelVersion, pendingVersion: sp.pendingVersion}
-	case ok:
-		st.t = &known.Transition
-	case sp.mode == typesv1.ModelMode_MODEL_MODE_LEARNING:
-		if sp.full() {
-			return refuse(typesv1.Reason_REASON_MODEL_LIMIT,
-				"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count", sp.key.Name, spec.MaxModelTransitions)
-		}
-		st.t = s.learn(sp.key, t)
-	default:
-		st.t, st.verdict = &t, typesv1.Verdict_VERDICT_PENDING
-		wait = &awaitingStep{ref: ref, spec: sp.key, transition: &t}
-		if sp.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-			wait.settled, wait.modelVersion, wait.pendingVersion = true, sp.modelVersion, sp.pendingVersion
-		}
-	}
-	if wait != nil {
-		wait.missing = req.missing
-		s.awaiting.Set(wait)
-		inst.awaiting++
-	}
+	r.time, r.eventTime = s.now, req.eventTime
 	s.unschedule(next.key, inst)
 	inst.seq++
-	inst.state = st.t.To
-	inst.history.append(st, historyLimit(sp.definition))
-	if ok || wait == nil {
-		s.tally(sp.key, *st.t)
-	}
-	s.followRun(sp, next.key, inst, !ok && wait != nil && wait.settled || s.learnsForbidden(sp, *st.t))
+	inst.state = r.t.To
+	inst.history.append(r.step, historyLimit(sp.definition))
+	found := s.advanceRun(sp, inst, r.leaves)
+	s.forbidByRun(sp, inst)
+	s.reportViolations(sp, next.key, inst, found)
 	s.schedule(next.key, inst)
+	next.forgetLost(req.id)
+	ref, st := inst.ref(next.key), inst.history.at(inst.seq)
+	switch st.verdict {
+	case typesv1.Verdict_VERDICT_OK:
+		s.noteTaken(sp, next.key, inst, inst.seq)
+	case typesv1.Verdict_VERDICT_PENDING:
+		inst.awaiting++
+		s.await(sp, ref, r, req)
+	default:
+		inst.offModel = true
+		o := s.occurrenceAt(sp, next.key, inst, inst.seq)
+		o.t = *r.judged
+		s.deviate(sp, inst, o)
+	}
 	done := requests.Request{ID: req.id, Hash: req.hash, At: s.now, Kind: req.kind, Incarnation: inst.incarnation, Seq: inst.seq, From: st.t.From, Verdict: st.verdict, Index: s.applied}
 	if req.kind == requests.Init {
 		done.From = st.t.To
@@ -334,7 +299,7 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 		done.Incarnation, done.Seq = next.incarnation, next.live.seq
 		s.keepInit(next, &next.window)
 		s.unschedule(key, next.live)
-		next.live, next.deletedAt = nil, s.now
+		next.live, next.lost, next.deletedAt = nil, nil, s.now
 		s.live--
 	}
 	if c.GetRequestId() != "" {

@@ -48,6 +48,8 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 			s.keepInit(rec, &next.window)
 			s.unschedule(key, rec.live)
 			s.live--
+		} else {
+			next.lost = rec.lost
 		}
 	}
 	next.live = &instance{incarnation: next.incarnation, spec: sp.key, createdAt: s.now, seq: 1, state: c.GetState(), history: history{first: 2}}

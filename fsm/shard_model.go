@@ -3,10 +3,12 @@ package fsm
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/tidwall/btree"
 
 	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/lookup"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -22,8 +24,12 @@ type specState struct {
 	definition *typesv1.Specification
 	// specified has the transitions of the definition, for look-ups.
 	specified map[model.Transition]struct{}
-	// leads is the map that places returns; nil until the first use.
-	leads *spec.Map
+	// places and table return the definition in other forms, which they compute once.
+	places  func() *spec.Map
+	table   func() *lookup.Table
+	phrases *phrasebook
+	// derived is replaced whenever the model changes.
+	derived *derived
 	// rules has the rules of the definition about the age of instances.
 	rules *instanceRules
 	mode  typesv1.ModelMode
@@ -32,6 +38,8 @@ type specState struct {
 	// model has the transitions of the catalog at modelVersion.
 	model        versioned.Set
 	modelVersion uint64
+	// accepted has the transitions of the model that somebody has accepted. It is empty before LevelLookup.
+	accepted versioned.Set
 	// learned has the transitions that this shard has learned and the model does not have yet.
 	learned versioned.Set
 	// pending has the judged deviations that, taken together, do not violate the specification. pendingVersion
@@ -39,12 +47,14 @@ type specState struct {
 	pending        versioned.Set
 	pendingVersion uint64
 	deviations     *btree.BTreeG[*deviation]
+	// overflow is immutable. It is nil until deviations have had to make room for others.
+	overflow *statev1.OverflowRecord
 	// frontiers is frontierTable in the form in which followStep uses it. Both are nil until the specification
 	// is installed with a table, and do not change after that.
 	frontiers     *model.Frontiers
 	frontierTable *statev1.FrontierTable
-	// inWords returns the table for explanations, which it computes once.
-	inWords func() *model.Frontiers
+	// namedFrontiers returns the table for explanations, which it computes once.
+	namedFrontiers func() *model.Frontiers
 	// uses counts the instances and tombstones of the version. It is computed from the records.
 	uses int
 	// droppedAt is when the shard dropped the version, 0 if it has not. After that, the specState is only a note
@@ -67,22 +77,27 @@ type deviation struct {
 	// judgement (see applyJudge).
 	order uint64
 	joint *typesv1.JointJudgement
-	// run belongs to the shard. It is set if a learning model accepted the step, but the run of an instance
-	// proved that the specification forbids the step.
+	// run belongs to the shard. It is set if only the run of an instance proved that the specification forbids
+	// the step.
 	run *statev1.RunViolationRecord
+	// consequences and storedAt belong to the shard too; see countConsequence and lastStored.
+	consequences *typesv1.Consequences
+	storedAt     int64
 }
 
 func newSpecState(key SpecKey) *specState {
 	return &specState{
 		key: key, mode: typesv1.ModelMode_MODEL_MODE_UNSPECIFIED,
-		model: versioned.NewSet(), learned: versioned.NewSet(), pending: versioned.NewSet(),
+		model: versioned.NewSet(), accepted: versioned.NewSet(), learned: versioned.NewSet(), pending: versioned.NewSet(),
 		deviations: newTree(func(a, b *deviation) bool { return model.Compare(a.t, b.t) < 0 }),
 	}
 }
 
 // define sets the definition. If it is nil, the specification counts as not installed.
 func (p *specState) define(d *typesv1.Specification) {
-	p.definition, p.rules, p.leads = d, rulesOf(d), nil
+	p.definition, p.rules, p.phrases, p.derived = d, rulesOf(d), &phrasebook{}, &derived{}
+	p.places = sync.OnceValue(func() *spec.Map { return spec.NewMap(d) })
+	p.table = sync.OnceValue(func() *lookup.Table { return lookup.New(d) })
 	p.specified = make(map[model.Transition]struct{}, len(d.GetTransitions())+1)
 	for _, t := range d.GetTransitions() {
 		p.specified[transitionOf(t)] = struct{}{}
@@ -94,7 +109,7 @@ func (p *specState) define(d *typesv1.Specification) {
 
 func (p *specState) clone() *specState {
 	c := *p
-	c.specified = nil
+	c.specified, c.accepted = nil, p.accepted.Clone()
 	c.model, c.learned, c.pending, c.deviations = p.model.Clone(), p.learned.Clone(), p.pending.Clone(), p.deviations.Copy()
 	return &c
 }
@@ -192,6 +207,10 @@ func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 }
 
 func (s *Shard) extend(p *specState, content *statev1.ModelContent) {
+	if content.GetVersion() > p.modelVersion || content.GetVersion() == p.modelVersion && len(content.GetAccepted()) > p.accepted.Len() {
+		p.accept(content.GetAccepted())
+		s.soonest = 0
+	}
 	if content.GetVersion() <= p.modelVersion {
 		return
 	}
@@ -205,7 +224,6 @@ func (s *Shard) extend(p *specState, content *statev1.ModelContent) {
 	}
 	p.modelVersion = content.GetVersion()
 	s.settleReviews(p, content)
-	s.soonest = 0
 }
 
 // applyMode changes the mode of a model. When a seal has ended, it also settles the steps that arrived during

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -32,10 +33,16 @@ type InstanceView struct {
 	// RunViolation is set once the run of the instance violates the specification.
 	RunViolation *typesv1.RunViolation
 	// Held has the steps that wait for the steps that they follow from, in the order in which they arrived.
-	Held    []*HeldView
-	history history
-	trail   *trail
-	spec    *specState
+	Held []*HeldView
+	// Lost has the held steps that could not be applied; see Shard.Lost.
+	Lost []*statev1.LostStepRecord
+	// Conformance is the worst conformance of the steps, also of those that are held.
+	Conformance string
+	// timedOut is the last step whose timeout was reported.
+	timedOut uint64
+	history  history
+	trail    *trail
+	spec     *specState
 }
 
 // StepView is one step of a history.
@@ -45,6 +52,9 @@ type StepView struct {
 	Time                time.Time
 	// EventTime is zero when the caller gave none.
 	EventTime time.Time
+	Outcome
+	// TimedOut is set if the next step did not come in time.
+	TimedOut  bool
 	Verdict   typesv1.Verdict
 	Judgement *typesv1.Judgement
 	// RunViolation is set when the step proves that the run of the instance violates the specification.
@@ -60,8 +70,11 @@ func (s *Shard) viewOf(r *record) *InstanceView {
 		Key:  r.key, Incarnation: in.incarnation, Spec: in.spec, CreatedAt: time.Unix(0, in.createdAt),
 		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, trail: in.trail,
 	}
-	v.RunViolation, _ = in.trail.violationBy(in.seq)
-	v.Held = s.heldViews(r, r.key)
+	v.RunViolation, v.Conformance = v.spec.message(in.trail.foundBy(in.seq)), v.spec.conformanceOf(in)
+	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.key), r.lost, in.timedOut
+	if len(v.Held) > 0 {
+		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)
+	}
 	v.UpdatedAt = time.Unix(0, in.updatedAt())
 	if len(in.meta) > 0 {
 		v.Meta = make(map[string]string, len(in.meta))
@@ -87,8 +100,9 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 		return StepView{}, false
 	}
 	st := v.history.at(seq)
-	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Time: time.Unix(0, st.time), Verdict: st.verdict, Judgement: st.judgement}
-	s.RunViolation, s.Allowed = v.trail.violationOf(seq), v.spec.allows(*st.t, st.verdict, st.judgement)
+	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
+	s.Outcome, s.Judgement = v.spec.outcomeAt(&v.history, v.trail, seq)
+	s.RunViolation, s.Allowed = v.spec.message(v.trail.provedBy(seq)), s.Conformance == conformance.New
 	s.EventTime = eventTime(st.eventTime)
 	return s, true
 }
@@ -171,35 +185,56 @@ type DeviationView struct {
 	FirstEvent, LastEvent time.Time
 	// Allowed is set when the specification allows the step.
 	Allowed bool
-	// RunViolation is set for a step that a learning model accepted although the specification forbids it.
+	// RunViolation is set if only the run of an instance proved that the specification forbids the step.
 	RunViolation *typesv1.RunViolation
+	// Conformance is the worst conformance of the steps and their consequences.
+	Conformance string
+	// Consequences counts the forbidden steps that these steps led to; it is nil if there are none.
+	Consequences *typesv1.Consequences
+	// LastStored is when the newest step or consequence was stored.
+	LastStored time.Time
 }
 
 // Deviations lists the distinct deviating transitions of a namespace; an empty
 // spec matches all.
 func (s *Shard) Deviations(namespace, spec string) []DeviationView {
+	// Deviations and definitions are immutable, so that thousands of explanations need not delay Apply.
+	var versions []*specState
+	var deviations [][]*deviation
 	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var list []DeviationView
 	for _, p := range s.sortedSpecs() {
-		if p.key.Namespace != namespace || spec != "" && p.key.Name != spec {
-			continue
+		if p.key.Namespace == namespace && (spec == "" || p.key.Name == spec) && p.deviations.Len() > 0 {
+			versions, deviations = append(versions, new(*p)), append(deviations, p.deviations.Items())
 		}
-		p.deviations.Scan(func(d *deviation) bool {
-			view := DeviationView{
-				Spec: p.key, Transition: d.t, Verdict: d.verdict, Reason: d.reason, Explanation: d.explanation, Grade: d.grade, Count: d.count,
-				First: d.first, Last: d.last, FirstAt: time.Unix(0, d.firstAt), LastAt: time.Unix(0, d.lastAt),
-				FirstEvent: eventTime(d.firstEvent), LastEvent: eventTime(d.lastEvent),
-				Allowed: p.allows(d.t, d.verdict, &typesv1.Judgement{Grade: d.grade, Reason: d.reason}),
-			}
-			if d.run != nil {
-				view.RunViolation = p.explain(d.run)
-			}
-			list = append(list, view)
-			return true
-		})
+	}
+	s.mu.RUnlock()
+	var list []DeviationView
+	for i, p := range versions {
+		for _, d := range deviations[i] {
+			list = append(list, p.deviationView(d))
+		}
 	}
 	return list
+}
+
+func (p *specState) deviationView(d *deviation) DeviationView {
+	v := DeviationView{
+		Spec: p.key, Transition: d.t, Verdict: d.verdict, Reason: d.reason, Explanation: d.explanation, Grade: d.grade, Count: d.count,
+		First: d.first, Last: d.last, FirstAt: time.Unix(0, d.firstAt), LastAt: time.Unix(0, d.lastAt),
+		FirstEvent: eventTime(d.firstEvent), LastEvent: eventTime(d.lastEvent),
+		Conformance: p.listedAs(d), Consequences: d.consequences, LastStored: time.Unix(0, d.lastStored()),
+	}
+	v.Allowed = v.Conformance == conformance.New
+	if d.explanation == "" && d.reason != "" {
+		v.Explanation = p.wordsFor(d.t, d.reason).explanation
+	}
+	if d.run != nil {
+		v.RunViolation = p.explain(d.run)
+		if conformance.Of(p.factsOf(d)) != conformance.Forbidden {
+			v.Explanation = v.RunViolation.GetExplanation()
+		}
+	}
+	return v
 }
 
 // Stats counts what a shard has: its instances, the steps that await a verdict, the outbox items that the
@@ -231,6 +266,13 @@ type SpecStatus struct {
 	Dropped bool
 	// Learned counts the transitions that the shard has learned and the catalog's model does not have yet.
 	Learned int
+	// Accepted counts the transitions of which the shard knows that they are accepted.
+	Accepted int
+}
+
+// Behind reports whether the shard needs the content of a model from the catalog; see Catalog.ModelContent.
+func (s SpecStatus) Behind(c *Catalog, m ModelStatus) bool {
+	return s.Installed && (s.ModelVersion < m.Version || s.ModelVersion == m.Version && s.Accepted < m.Accepted && c.Cluster().FeatureLevel >= LevelLookup)
 }
 
 // Specs lists the status of all specification versions on the shard, in the order of their keys.
@@ -255,7 +297,7 @@ func (s *Shard) Spec(key SpecKey) (SpecStatus, bool) {
 }
 
 func (p *specState) status() SpecStatus {
-	return SpecStatus{Key: p.key, Installed: p.definition != nil, Mode: p.mode, ModeRevision: p.modeRevision, ModelVersion: p.modelVersion, Learned: p.learned.Len(), Followed: p.frontiers != nil, Dropped: p.dropped()}
+	return SpecStatus{Key: p.key, Installed: p.definition != nil, Mode: p.mode, ModeRevision: p.modeRevision, ModelVersion: p.modelVersion, Learned: p.learned.Len(), Accepted: p.accepted.Len(), Followed: p.frontiers != nil, Dropped: p.dropped()}
 }
 
 // Outbox lists up to limit items that the catalog has not acknowledged, oldest first.
@@ -306,6 +348,8 @@ type Case struct {
 	// ModelVersion and PendingVersion are the versions of the model and of the pending deviations by which the step
 	// must be judged.
 	ModelVersion, PendingVersion uint64
+	// Accepted counts the accepted transitions, which may become more within a version of the model.
+	Accepted int
 }
 
 // Cases lists up to limit steps that can be judged now, after the given reference.
@@ -318,7 +362,7 @@ func (s *Shard) Cases(after StepRef, limit int) []Case {
 	}
 	s.awaiting.Ascend(&awaitingStep{ref: after}, func(w *awaitingStep) bool {
 		if w.settled && w.ref != after {
-			list = append(list, Case{Ref: w.ref, Spec: w.spec, Transition: *w.transition, ModelVersion: w.modelVersion, PendingVersion: w.pendingVersion})
+			list = append(list, Case{Ref: w.ref, Spec: w.spec, Transition: *w.transition, ModelVersion: w.modelVersion, PendingVersion: w.pendingVersion, Accepted: s.spec(w.spec).accepted.Len()})
 		}
 		return len(list) < limit
 	})
@@ -330,6 +374,8 @@ type Evidence struct {
 	Definition *typesv1.Specification
 	Model      []model.Transition
 	Pending    []model.Transition
+	// Accepted has the transitions that are accepted now.
+	Accepted []model.Transition
 }
 
 // Evidence returns the specification with its model and its pending deviations
@@ -341,7 +387,7 @@ func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Ev
 	if p == nil || p.definition == nil || p.modelVersion < modelVersion || p.pendingVersion < pendingVersion {
 		return Evidence{}, false
 	}
-	return Evidence{Definition: p.definition, Model: p.model.Through(modelVersion), Pending: p.pending.Through(pendingVersion)}, true
+	return Evidence{Definition: p.definition, Model: p.model.Through(modelVersion), Pending: p.pending.Through(pendingVersion), Accepted: p.accepted.Through(1)}, true
 }
 
 // Answer returns the current answer about a step in the history of a live instance.

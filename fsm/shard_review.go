@@ -61,3 +61,16 @@ func (s *Shard) forgetVersions(p *specState) {
 	p.model.Forget(oldest)
 	p.pending.Forget(oldestPending)
 }
+
+// accept replaces the accepted transitions. Their deviations are reviewed, also those that a learning model took.
+func (p *specState) accept(list []*typesv1.Transition) {
+	p.accepted.RemoveFunc(func(uint64) bool { return true })
+	for _, t := range list {
+		p.accepted.Add(transitionOf(t), 1)
+		p.deviations.Delete(&deviation{t: transitionOf(t)})
+	}
+	p.derived = &derived{}
+}
+
+// exempts reports whether somebody has accepted a transition that the specification does not have.
+func (p *specState) exempts(t model.Transition) bool { return p.accepted.Has(t) && !p.specifies(t) }

@@ -49,6 +49,13 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 	live := next.live
 	s.unschedule(ref.Key, live)
 	live.timedOut = ref.Seq
+	if s.level >= LevelLookup {
+		last := *live.history.at(ref.Seq)
+		last.timedOut = true
+		live.history.set(ref.Seq, last)
+		s.reports.SeparateTimeouts()
+	}
+	s.activityOf(live.spec).Timeouts++
 	s.schedule(ref.Key, live)
 	s.put(next)
 	res.Fired = true
@@ -85,7 +92,7 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 	s.unschedule(ref.Key, rec.live)
 	next := s.records.own(rec)
 	s.keepInit(next, &next.window)
-	next.live, next.deletedAt = nil, s.now
+	next.live, next.lost, next.deletedAt = nil, nil, s.now
 	s.live--
 	s.put(next)
 	s.expiring.Set(next.expiry())
@@ -96,12 +103,12 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 func (s *Shard) addDeadlines(v *InstanceView, inst *instance) *InstanceView {
 	p := s.spec(inst.spec)
 	v.TimedOut = inst.timedOut == inst.seq
-	if at, ok := s.deadlineOf(timeoutDeadline, inst); ok && p.counts(timeoutDeadline, inst.state) {
+	if at, ok := s.deadlineOf(timeoutDeadline, inst); ok && s.counts(p, timeoutDeadline, inst.state) {
 		v.Deadline = time.Unix(0, at)
 	} else if v.TimedOut {
 		v.Deadline = v.UpdatedAt.Add(time.Duration(p.rules.timeout))
 	}
-	if at, ok := s.deadlineOf(pruneDeadline, inst); ok && p.counts(pruneDeadline, inst.state) {
+	if at, ok := s.deadlineOf(pruneDeadline, inst); ok && s.counts(p, pruneDeadline, inst.state) {
 		v.PruneAt = time.Unix(0, at)
 	}
 	return v

@@ -3,13 +3,15 @@ package fsm
 import (
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 const (
 	// MaxDeviations bounds the distinct deviations that a shard counts for one
-	// version of a specification; further ones are still judged and reported.
+	// version of a specification; see makeRoom.
 	MaxDeviations = 10_000
 	// MaxPending bounds the pending set. Every novel step is judged alone and together with this set.
 	MaxPending = 1_000
@@ -22,6 +24,18 @@ type VerdictResult struct {
 	// judged have changed since the judgement.
 	First     bool
 	Judgement *typesv1.Judgement
+}
+
+// await lets a stored step wait for its verdict.
+func (s *Shard) await(p *specState, ref StepRef, r ruling, req request) {
+	w := &awaitingStep{ref: ref, spec: p.key, transition: r.judged, missing: req.missing}
+	if r.judged != r.t {
+		w.cause = req.cause
+	}
+	if p.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
+		w.settled, w.modelVersion, w.pendingVersion = true, p.modelVersion, p.pendingVersion
+	}
+	s.awaiting.Set(w)
 }
 
 // applyVerdict records the first verdict on a step that awaits one.
@@ -55,89 +69,58 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 // so that every later answer is the same.
 func (s *Shard) settle(w *awaitingStep, j *typesv1.Judgement) {
 	s.awaiting.Delete(w)
-	at, event := s.now, int64(0)
-	deviates := j.GetVerdict() != typesv1.Verdict_VERDICT_OK
+	p := s.spec(w.spec)
+	var live *instance
 	if rec := s.record(w.ref.Key); rec != nil {
 		next := s.records.own(rec)
+		defer s.put(next)
 		next.window.SetVerdict(w.ref.Incarnation, w.ref.Seq, j.GetVerdict())
-		if live := next.live; live != nil && live.incarnation == w.ref.Incarnation {
-			live.awaiting--
-			live.offModel = live.offModel || deviates
-			if live.history.has(w.ref.Seq) {
-				st := *live.history.at(w.ref.Seq)
-				at, event = st.time, s.eventOf(&st)
-				st.verdict = j.GetVerdict()
-				if deviates {
-					st.judgement = j
-				}
-				live.history.set(w.ref.Seq, st)
-			}
-			// While the model learns, a step that waited for a seal is followed as if it had come now.
-			if live.trail == nil && (deviates || s.level >= levelAbortedSeal && s.learnsForbidden(s.spec(w.spec), *w.transition)) {
-				s.followRun(s.spec(live.spec), w.ref.Key, live, true)
-			}
+		if next.live != nil && next.live.incarnation == w.ref.Incarnation {
+			live = next.live
+			s.settleInstance(p, live, w, j)
 		}
-		s.put(next)
 	}
-	if deviates {
-		s.deviate(w, j, at, event)
+	kept := live != nil && live.history.has(w.ref.Seq)
+	switch {
+	case j.GetVerdict() != typesv1.Verdict_VERDICT_OK:
+		o := occurrence{ref: w.ref, at: s.now}
+		if kept {
+			o = s.occurrenceAt(p, w.ref.Key, live, w.ref.Seq)
+		}
+		o.t, o.judgement = *w.transition, j
+		s.deviate(p, live, o)
+		p.addPending(o.t, j)
+	case kept:
+		s.noteTaken(p, w.ref.Key, live, w.ref.Seq)
+	default:
+		s.noteConformance(p, live, conformance.OK)
 	}
 }
 
-// eventOf returns the event time that a deviation gets from a step.
-func (s *Shard) eventOf(st *step) int64 {
-	if s.level < levelEventTimes {
-		return 0
+// settleInstance is the part of settle that changes the instance.
+func (s *Shard) settleInstance(p *specState, live *instance, w *awaitingStep, j *typesv1.Judgement) {
+	deviates := j.GetVerdict() != typesv1.Verdict_VERDICT_OK
+	live.awaiting--
+	live.offModel = live.offModel || deviates
+	if live.history.has(w.ref.Seq) {
+		st := *live.history.at(w.ref.Seq)
+		st.verdict = j.GetVerdict()
+		if deviates {
+			st.judgement = j
+		}
+		live.history.set(w.ref.Seq, st)
 	}
-	return st.eventTime
+	// While the model learns, a step that waited for a seal is followed as if it had come now.
+	if live.trail == nil && (deviates || s.level >= levelAbortedSeal && s.learnsForbidden(p, *w.transition)) {
+		s.followRun(p, w.ref.Key, live, true)
+	}
 }
 
-// deviate counts a deviation, reports it, and hands it to the catalog if it is new to this shard. The deviation joins
-// the pending set unless it violates the specification, alone or together with the pending deviations. at is the time
-// of the step, or the current time if the history no longer has the step, and event is its event time. Verdicts may
-// arrive in another order than the steps, so deviate compares the times of the steps to find the first and the last
-// step with the deviation.
-func (s *Shard) deviate(w *awaitingStep, j *typesv1.Judgement, at, event int64) {
-	p := s.spec(w.spec)
-	t := *w.transition
-	// The transition may have been accepted since the step was stored. Then the step is still a deviation, but
-	// there is nothing left to review.
-	_, known := p.model.Get(t)
-	d := &deviation{
-		t: t, first: w.ref, firstAt: at, firstEvent: event, last: w.ref, lastAt: at, lastEvent: event,
-		verdict: j.GetVerdict(), reason: j.GetReason(), explanation: j.GetExplanation(), grade: j.GetGrade(),
-	}
-	old, counted := p.deviations.Get(&deviation{t: t})
-	if counted {
-		*d = *old
-		if v := worse(old.verdict, j.GetVerdict()); v != old.verdict {
-			d.verdict, d.reason, d.explanation, d.grade = v, j.GetReason(), j.GetExplanation(), j.GetGrade()
-		}
-	}
-	// If the shard counted the deviation only while the model was learning, the catalog does not know it yet.
-	fresh := !counted || old.verdict == typesv1.Verdict_VERDICT_OK
-	if fresh && !known && p.deviations.Len() < MaxDeviations {
-		s.send(&statev1.OutboxItem{Spec: w.spec.Proto(), Transition: transitionProto(t), Deviation: &statev1.Deviation{
-			Verdict: j.GetVerdict(), Reason: j.GetReason(), Explanation: j.GetExplanation(), Grade: j.GetGrade(), First: w.ref.Proto(), TimeUnixNano: at,
-		}})
-	}
-	d.count++
-	if at < d.firstAt {
-		d.first, d.firstAt, d.firstEvent = w.ref, at, event
-	}
-	if at >= d.lastAt {
-		d.last, d.lastAt, d.lastEvent = w.ref, at, event
-	}
-	if !known && (d.count > 1 || p.deviations.Len() < MaxDeviations) {
-		p.deviations.Set(d)
-	}
-
+// addPending adds a deviation to the pending set unless it violates the specification, alone or together with the
+// pending deviations.
+func (p *specState) addPending(t model.Transition, j *typesv1.Judgement) {
 	violates := j.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || j.GetWithPending() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-	if !violates && !known && p.pending.Len() < MaxPending && p.pending.Add(t, p.pendingVersion+1) {
+	if !violates && !p.model.Has(t) && p.pending.Len() < MaxPending && p.pending.Add(t, p.pendingVersion+1) {
 		p.pendingVersion++
 	}
-
-	s.report(&statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Spec: w.spec.Proto(), Step: w.ref.Proto(), State: t.To, Transition: transitionProto(t), Judgement: j,
-	})
 }

@@ -51,9 +51,20 @@ func (s *Shard) bodyOf(eventTime int64, hash func(time string) uint64) requests.
 }
 
 func (s *Shard) stepBody(c *statev1.Step) requests.Body {
-	return s.bodyOf(c.GetEventTime(), func(time string) uint64 {
-		return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time)
-	})
+	return s.bodyOf(c.GetEventTime(), func(time string) uint64 { return stepHash(c, time) })
+}
+
+// PutBehind makes a step fail unless before has stored the step before it. level is the feature level of the cluster,
+// at least LevelBehind.
+func PutBehind(step, before *statev1.Step, level uint32) {
+	step.Behind = before.GetRequestId()
+	if level >= LevelLookup {
+		step.BehindHash = stepHash(before, "0")
+	}
+}
+
+func stepHash(c *statev1.Step, time string) uint64 {
+	return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time)
 }
 
 func (s *Shard) initBody(c *statev1.InitInstance) requests.Body {

@@ -17,14 +17,23 @@ import (
 // Frontiers.
 func Allowed(literal bool, grade, reason string) bool {
 	switch reason {
-	case ReasonAllowed, ReasonUnreachableSource, ReasonBaselineNotEquivalent:
+	case ReasonAllowed, ReasonBaselineNotEquivalent:
 		return true
+	case ReasonActionNotInSpec, ReasonRunViolation:
+		return false
+	case ReasonUnreachableSource:
+		return literal // the model stays equivalent with any such step
 	case ReasonActionNotEnabled:
 		return literal // a part may forbid a step with which the model stays equivalent; see judgeByParts
 	}
 	// If the model is equivalent with the step, the step is allowed, even if the reason says that
 	// the step is wrong together with pending deviations.
 	return literal || grade == string(explain.Equivalent)
+}
+
+// blames reports whether a reason says that something is wrong with the step itself.
+func blames(reason string) bool {
+	return reason != ReasonAllowed && reason != ReasonUnreachableSource && reason != ReasonBaselineNotEquivalent
 }
 
 // Literal reports whether the specification has a transition with the same names. For an
@@ -126,8 +135,12 @@ func (c *Checker) completeJudgement(t Transition, j *Judgement) {
 		}
 		return
 	}
+	if !blames(j.Reason) && c.lacksAction(t) {
+		j.Reason, j.Explanation = ReasonActionNotInSpec, fmt.Sprintf("%s is not allowed: the specification has no action %q.", describe(t), t.Action)
+		return
+	}
 	if !Literal(c.base.spec, t) && (j.Verdict == not || j.Reason == ReasonUnreachableSource) {
-		if !Allowed(false, "", j.Reason) && c.completedChecker() == c {
+		if blames(j.Reason) && c.completedChecker() == c {
 			return
 		}
 		reason, explanation := c.findFault(t)
@@ -143,7 +156,7 @@ func (c *Checker) completeJudgement(t Transition, j *Judgement) {
 			return
 		}
 	}
-	if !Allowed(false, "", j.Reason) {
+	if blames(j.Reason) {
 		j.Reason = ReasonAllowed
 	}
 	if !isInit(t) && !Literal(c.base.spec, t) && c.unreached(t) {
@@ -172,18 +185,20 @@ func (c *Checker) firstTime(t Transition) string {
 	}
 	seen := fmt.Sprintf("First time seen: %s from state %q to %q.", what, t.From, t.To)
 	if !literal && c.unreached(t) {
-		unknown := fmt.Sprintf("%s Nothing that is known leads to state %q, so the step cannot be compared with specification %q", seen, t.From, name)
-		if l := c.locate(t); !l.hasLabel || l.label >= c.base.specLabels {
-			unknown += fmt.Sprintf("; but the specification has no action %q", t.Action)
-		}
-		return unknown + "."
+		return fmt.Sprintf("%s Nothing that is known leads to state %q, so the step cannot be compared with specification %q.", seen, t.From, name)
 	}
 	return fmt.Sprintf("%s Specification %q allows it.", seen, name)
 }
 
-// unreached reports whether neither the model nor the completed model can reach the source of a step.
+// lacksAction reports whether the specification has the visible action of a step nowhere.
+func (c *Checker) lacksAction(t Transition) bool {
+	label, ok := c.base.label(t.Action)
+	return !isInit(t) && t.Action != spec.Internal && (!ok || label >= c.base.specLabels)
+}
+
+// unreached reports whether no allowed steps lead to the source of a step, even in the completed model.
 func (c *Checker) unreached(t Transition) bool {
-	if l := c.locate(t); l.hasFrom && c.reachable(l.from) {
+	if l := c.locate(t); l.hasFrom && c.reachable(l.from) && c.equivalent() {
 		return false
 	}
 	full := c.completedChecker()

@@ -13,7 +13,7 @@ import (
 type Cache[M, P comparable] struct {
 	mu         sync.Mutex // guards the fields below
 	checkers   *lru[M, *Checker]
-	joints     *lru[jointKey[M, P], *Checker]
+	joints     *lru[jointKey[M, P], surroundings]
 	judgements *lru[judgementKey[M, P], Judgement]
 	stats      CacheStats
 }
@@ -21,6 +21,13 @@ type Cache[M, P comparable] struct {
 type jointKey[M, P comparable] struct {
 	model   M
 	pending P
+}
+
+// surroundings has what a judgement takes into account besides the model.
+type surroundings struct {
+	// joint is the checker of the model with the pending deviations, nil if there are none.
+	joint    *Checker
+	accepted []Transition
 }
 
 type judgementKey[M, P comparable] struct {
@@ -53,6 +60,8 @@ type Versions struct {
 	Model []Transition
 	// Pending are the deviations that the judgement takes into account besides the model.
 	Pending []Transition
+	// Accepted are the transitions of the model that somebody has accepted. They excuse no other step.
+	Accepted []Transition
 }
 
 // NewCache returns an empty cache.
@@ -65,7 +74,7 @@ func NewCache[M, P comparable](l CacheLimits) *Cache[M, P] {
 	}
 	return &Cache[M, P]{
 		checkers:   newLRU[M, *Checker](or(l.Checkers, 64)),
-		joints:     newLRU[jointKey[M, P], *Checker](or(l.Pending, 64)),
+		joints:     newLRU[jointKey[M, P], surroundings](or(l.Pending, 64)),
 		judgements: newLRU[judgementKey[M, P], Judgement](or(l.Judgements, 10_000)),
 	}
 }
@@ -94,7 +103,7 @@ func (c *Cache[M, P]) Judge(model M, pending P, t Transition, load func() (Versi
 	key := jointKey[M, P]{model, pending}
 	c.mu.Lock()
 	checker, haveChecker := c.checkers.get(model)
-	joint, haveJoint := c.joints.get(key)
+	around, haveJoint := c.joints.get(key)
 	c.mu.Unlock()
 	if !haveChecker || !haveJoint {
 		v, err := load()
@@ -104,14 +113,15 @@ func (c *Cache[M, P]) Judge(model M, pending P, t Transition, load func() (Versi
 		if !haveChecker {
 			checker = c.Keep(model, NewChecker(v.Spec, v.Model))
 		}
-		if joint = nil; len(v.Pending) > 0 {
-			joint = checker.With(v.Pending)
+		if around = (surroundings{accepted: v.Accepted}); len(v.Pending) > 0 {
+			around.joint = checker.With(v.Pending)
 		}
 	}
-	j := checker.JudgeWith(t, joint)
+	j := checker.JudgeWith(t, around.joint)
+	checker.judgeApart(t, around.accepted, &j)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.joints.put(key, joint)
+	c.joints.put(key, around)
 	c.judgements.put(judgementKey[M, P]{key, t}, j)
 	return j, nil
 }

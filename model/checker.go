@@ -26,10 +26,11 @@ type Checker struct {
 	completion completion
 
 	// mu guards joint, the checker of the model with the pending transitions of the
-	// last call; consecutive calls nearly always have the same ones.
-	mu      sync.Mutex
-	pending []Transition
-	joint   *Checker
+	// last call; consecutive calls nearly always have the same ones. Likewise it guards
+	// apart, the checker of the model without the accepted transitions.
+	mu                sync.Mutex
+	pending, accepted []Transition
+	joint, apart      *Checker
 }
 
 // limits bound the work of rules N and L (see RuleN and RuleL). If a rule reaches its limit, the

@@ -3,33 +3,17 @@ package model
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/spexio/spex/internal/wording"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/spec"
 )
 
 // maxListed bounds the names in one list of an explanation.
-const maxListed = 5
+const maxListed = wording.MaxListed
 
 // list writes quoted names, at most maxListed of them.
-func list(names []string, conjunction string) string {
-	var quoted []string
-	for _, n := range names {
-		quoted = append(quoted, fmt.Sprintf("%q", n))
-	}
-	if len(quoted) > maxListed {
-		more := len(quoted) - maxListed
-		quoted = append(quoted[:maxListed], fmt.Sprintf("%d more", more))
-	}
-	switch len(quoted) {
-	case 0:
-		return ""
-	case 1:
-		return quoted[0]
-	}
-	return strings.Join(quoted[:len(quoted)-1], ", ") + " " + conjunction + " " + quoted[len(quoted)-1]
-}
+func list(names []string, conjunction string) string { return wording.List(names, conjunction) }
 
 // be returns the verb that follows a list of names.
 func be(names []string) string {

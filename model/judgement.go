@@ -48,6 +48,12 @@ const (
 	// ReasonBaselineNotEquivalent: the model is not equivalent, whether with the step or without
 	// it. The step itself is not to blame: it is only new.
 	ReasonBaselineNotEquivalent = "BASELINE_NOT_EQUIVALENT"
+	// ReasonUnknownState: the step begins in a state that the specification lacks. Only a server
+	// gives this reason, for a specification whose steps it looks up.
+	ReasonUnknownState = "UNKNOWN_STATE"
+	// ReasonRunViolation: the model has the step, but the specification does not allow it after the
+	// earlier steps of the instance. Only a server gives this reason.
+	ReasonRunViolation = "RUN_VIOLATION"
 )
 
 // Rule names the argument that decided about a step. All rules give the verdict that follows from
@@ -76,6 +82,8 @@ const (
 	RuleL Rule = "L"
 	// RuleF: a refinement of the whole system gave the verdict.
 	RuleF Rule = "F"
+	// RuleLookup: the names of the states decided. Only a server gives this rule.
+	RuleLookup Rule = "LOOKUP"
 )
 
 // Decision is the verdict about a step and the rule that found it.

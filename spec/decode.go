@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/spexio/spex/internal/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -297,7 +298,7 @@ func oneOf[T any](p *parser, field string, n *yaml.Node, choices []choice[T]) (T
 		words[i] = c.word
 	}
 	hint := "use " + strings.Join(words, " or ")
-	if near := suggest(text, words); near != "" {
+	if near := wording.Suggest(text, words); near != "" {
 		hint = "did you mean " + near + "?"
 	}
 	return none, p.fail(n, fmt.Sprintf("%s cannot be %s", field, quote(text)), hint)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode"
+
+	"github.com/spexio/spex/internal/wording"
 )
 
 // Severity is how serious a finding is.
@@ -87,7 +89,7 @@ func (l *linter) initial() {
 		return
 	}
 	hint := "name a state that a transition begins in"
-	if near := suggest(l.s.InitialState, l.s.States()[1:]); near != "" {
+	if near := wording.Suggest(l.s.InitialState, l.s.States()[1:]); near != "" {
 		hint = "did you mean " + near + "?"
 	}
 	l.add(Warning, "INITIAL_STATE_WITHOUT_TRANSITIONS", fmt.Sprintf("no transition mentions the initial state %s", quote(l.s.InitialState)), hint)
@@ -201,7 +203,7 @@ func (l *linter) similar(what string, names []string, mentioned func(Transition)
 // oneLetterOff reports whether two words of at least five bytes differ by one edit that does
 // not change a digit: numbered names differ on purpose.
 func oneLetterOff(a, b string) bool {
-	if min(len(a), len(b)) < 5 || distance(a, b) != 1 {
+	if min(len(a), len(b)) < 5 || wording.Distance(a, b) != 1 {
 		return false
 	}
 	digits := func(v string) string {

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/spexio/spex/internal/wording"
 )
 
 // ParseError states where a document is wrong, what is wrong, and how to fix it.
@@ -171,7 +173,7 @@ func (p *parser) fields(what string, n *yaml.Node, known []string, read func(nam
 		}
 		if !slices.Contains(known, name) {
 			hint := "known fields: " + strings.Join(known, ", ")
-			if near := suggest(name, known); near != "" {
+			if near := wording.Suggest(name, known); near != "" {
 				hint = "did you mean " + near + "?"
 			}
 			return p.fail(key, fmt.Sprintf("%s has no field %s", what, quote(name)), hint)

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/internal/wording"
 	"github.com/spexio/spex/lts"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -194,7 +195,7 @@ func TestLint(t *testing.T) {
 func TestSuggest(t *testing.T) {
 	words := []string{"from", "action", "to", "prune_timeout", "transition_timeout"}
 	for word, want := range map[string]string{"acton": "action", "atcion": "action", "prunetimeout": "prune_timeout", "form": "from", "colour": "", "": "", "transition_timeouts": "transition_timeout"} {
-		if got := suggest(word, words); got != want {
+		if got := wording.Suggest(word, words); got != want {
 			t.Errorf("%s: got %q, want %q", word, got, want)
 		}
 	}

@@ -226,7 +226,7 @@ func (e *engine) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (*
 		return nil, clientError(err)
 	}
 	v.Model, _ = e.catalog.Model(v.Key)
-	resp.Model = e.modelInfo(ctx, v, true)
+	resp.Model, resp.Warnings = e.modelInfo(ctx, v, true), api.Warnings(e.catalog, v)
 	return resp, nil
 }
 
@@ -281,6 +281,6 @@ func (e *engine) ListDeviations(_ context.Context, req *spexv1.ListDeviationsReq
 	for _, d := range found {
 		api.Note(e.catalog, fsm.SpecKey{Namespace: req.Namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}, d)
 	}
-	list := api.SelectDeviations(found, req)
-	return &spexv1.ListDeviationsResponse{Deviations: list, Truncated: len(list) == int(req.Limit) && len(found) > len(list)}, nil
+	list, overflow := api.SelectDeviations(found, req), api.Overflow(e.shard, req)
+	return &spexv1.ListDeviationsResponse{Deviations: list, Overflow: overflow, Truncated: len(overflow) > 0 || len(list) == int(req.Limit) && len(found) > len(list)}, nil
 }

@@ -56,7 +56,7 @@ func (e *engine) followCatalog(m fsm.ModelStatus) (changed bool, err error) {
 	if !known && !closing {
 		return false, nil
 	}
-	if st.Installed && st.ModelVersion < m.Version {
+	if st.Behind(e.catalog, m) {
 		content, _, _ := e.catalog.ModelContent(m.Key, st.ModelVersion)
 		err := e.payload(toShard, content, func(p *statev1.Payload) *statev1.Command {
 			return &statev1.Command{Kind: &statev1.Command_ExtendModel{ExtendModel: &statev1.ExtendModel{Spec: m.Key.Proto(), Payload: p}}}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -112,8 +110,7 @@ func (e *engine) addReports(resp *spexv1.WatchResponse, at *position, shard uint
 	}
 	for _, r := range page.Reports {
 		m := api.Report(shard, r)
-		m.RunViolation = proto.CloneOf(e.shard.RunViolation(fsm.SpecKeyOf(r.GetSpec()), r.GetRunViolation()))
-		m.Allowed = e.shard.Allowed(r)
+		api.ExplainReport(e.shard, r, m)
 		at[shard] = r.GetId()
 		m.Cursor = e.cursor(*at)
 		resp.Reports = append(resp.Reports, m)

@@ -131,6 +131,8 @@ func (d *Decoder) stepBody(raw []byte, m *stepMessages) (ok bool) {
 			m.step.EventTime = int64(f.Value)
 		case 7<<3 | Number:
 			m.step.Incarnation = f.Value
+		case 230<<3 | Number:
+			m.step.BehindHash = f.Value
 		case stepBehind:
 			m.step.Behind, ok = Text(f.Bytes)
 		default:

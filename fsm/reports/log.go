@@ -29,14 +29,19 @@ type class int
 const (
 	attention class = iota
 	life
+	timeouts
 	classes
 )
 
-func classOf(kind typesv1.ReportKind) class {
+func (l *Log) classOf(kind typesv1.ReportKind) class {
 	switch kind {
 	case typesv1.ReportKind_REPORT_KIND_INITIALISED, typesv1.ReportKind_REPORT_KIND_DELETED,
 		typesv1.ReportKind_REPORT_KIND_PRUNED, typesv1.ReportKind_REPORT_KIND_MODEL_MODE:
 		return life
+	case typesv1.ReportKind_REPORT_KIND_TIMEOUT:
+		if l.timeoutsApart {
+			return timeouts
+		}
 	}
 	return attention
 }
@@ -69,6 +74,8 @@ type Log struct {
 	next uint64
 	// retention is how many reports of each class are kept; 0 means the default.
 	retention uint64
+	// timeoutsApart is set once timeouts are a class of their own.
+	timeoutsApart bool
 }
 
 // New returns an empty log. The caller must guard it with a lock.
@@ -94,9 +101,23 @@ func (l *Log) Clone() Log {
 func (l *Log) Add(r *statev1.ReportRecord, now int64) {
 	r.Id, r.Time = l.next, now
 	l.next++
-	c := classOf(r.GetKind())
+	c := l.classOf(r.GetKind())
 	l.kept[c].Set(entryOf(r))
 	l.trim(c)
+}
+
+// SeparateTimeouts makes timeouts a class of their own from now on, so that they push no deviation out of the log.
+func (l *Log) SeparateTimeouts() {
+	if l.timeoutsApart {
+		return
+	}
+	l.timeoutsApart, l.lost[timeouts] = true, l.lost[attention]
+	for _, e := range l.kept[attention].Items() {
+		if l.classOf(e.kind) == timeouts {
+			l.kept[attention].Delete(e)
+			l.kept[timeouts].Set(e)
+		}
+	}
 }
 
 // trim drops the oldest reports of a class that are beyond the retention.
@@ -132,17 +153,21 @@ type Numbers struct {
 	// Lost is the id of the newest dropped report of the class attention, and LostLife that of
 	// the class life; 0 if none was dropped.
 	Lost, LostLife uint64
+	// TimeoutsApart is set after SeparateTimeouts. LostTimeouts is like Lost for that class.
+	TimeoutsApart bool
+	LostTimeouts  uint64
 }
 
 // Numbers returns what a snapshot holds besides the reports.
 func (l *Log) Numbers() Numbers {
-	return Numbers{Next: l.next, Retention: l.retention, Lost: l.lost[attention], LostLife: l.lost[life]}
+	return Numbers{Next: l.next, Retention: l.retention, Lost: l.lost[attention], LostLife: l.lost[life], TimeoutsApart: l.timeoutsApart, LostTimeouts: l.lost[timeouts]}
 }
 
 // SetNumbers is the inverse of Numbers.
 func (l *Log) SetNumbers(n Numbers) {
 	l.next, l.retention = n.Next, n.Retention
 	l.lost[attention], l.lost[life] = n.Lost, n.LostLife
+	l.timeoutsApart, l.lost[timeouts] = n.TimeoutsApart, n.LostTimeouts
 }
 
 // Restore adds a report of a snapshot.
@@ -150,7 +175,7 @@ func (l *Log) Restore(r *statev1.ReportRecord) {
 	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_UNSPECIFIED {
 		r.Kind = typesv1.ReportKind_REPORT_KIND_DEVIATION
 	}
-	l.kept[classOf(r.GetKind())].Set(entryOf(r))
+	l.kept[l.classOf(r.GetKind())].Set(entryOf(r))
 }
 
 // Ahead reports whether a report has an id that the log has not assigned yet.
@@ -212,8 +237,8 @@ func (f *Filter) find(e entry) *statev1.ReportRecord {
 }
 
 // wants reports whether the filter lets any kind of a class through.
-func (f *Filter) wants(c class) bool {
-	return len(f.Kinds) == 0 || slices.ContainsFunc(f.Kinds, func(k typesv1.ReportKind) bool { return classOf(k) == c })
+func (l *Log) wants(f *Filter, c class) bool {
+	return len(f.Kinds) == 0 || slices.ContainsFunc(f.Kinds, func(k typesv1.ReportKind) bool { return l.classOf(k) == c })
 }
 
 // Gap records that the reports of some kinds, with ids above After and up to Through, were dropped.
@@ -246,7 +271,7 @@ func (l *Log) Page(after uint64, filter Filter, limit int) Page {
 		return page
 	}
 	for c, tree := range l.kept {
-		if !filter.wants(class(c)) {
+		if !l.wants(&filter, class(c)) {
 			continue
 		}
 		found, looked := 0, 0
@@ -286,24 +311,24 @@ func (l *Log) Page(after uint64, filter Filter, limit int) Page {
 func (l *Log) gaps(after, through uint64, f *Filter) []Gap {
 	var list []Gap
 	for c, tree := range l.kept {
-		if l.lost[c] <= after || !f.wants(class(c)) {
+		if l.lost[c] <= after || !l.wants(f, class(c)) {
 			continue
 		}
 		if first, ok := tree.Min(); ok && first.time < f.Since {
 			// All dropped reports are from before the requested time.
 			continue
 		}
-		list = append(list, Gap{After: after, Through: min(l.lost[c], through), Kinds: f.kindsOf(class(c))})
+		list = append(list, Gap{After: after, Through: min(l.lost[c], through), Kinds: l.kindsOf(f, class(c))})
 	}
 	return list
 }
 
 // kindsOf lists the kinds of a class that the filter lets through.
-func (f *Filter) kindsOf(c class) []typesv1.ReportKind {
+func (l *Log) kindsOf(f *Filter, c class) []typesv1.ReportKind {
 	var list []typesv1.ReportKind
 	for n := range int32(len(typesv1.ReportKind_name) + int(typesv1.ReportKind_REPORT_KIND_MODEL_MODE)) {
 		k := typesv1.ReportKind(n)
-		if _, known := typesv1.ReportKind_name[n]; known && n != 0 && classOf(k) == c && (len(f.Kinds) == 0 || slices.Contains(f.Kinds, k)) {
+		if _, known := typesv1.ReportKind_name[n]; known && n != 0 && l.classOf(k) == c && (len(f.Kinds) == 0 || slices.Contains(f.Kinds, k)) {
 			list = append(list, k)
 		}
 	}

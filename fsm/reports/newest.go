@@ -16,7 +16,7 @@ func (l *Log) newest(before uint64, filter Filter, limit int) Page {
 	}
 	page := Page{Through: 0}
 	for c, tree := range l.kept {
-		if !filter.wants(class(c)) {
+		if !l.wants(&filter, class(c)) {
 			continue
 		}
 		found, looked := 0, 0

@@ -143,6 +143,18 @@ func (s Set) LeavesBy(state, action string) (found bool) {
 	return found
 }
 
+// Targets lists the states to which an action leads from a state, in order.
+func (s Set) Targets(state, action string) (to []string) {
+	s.tree.Ascend(&Element{Transition: model.Transition{From: state, Action: action}}, func(v *Element) bool {
+		found := v.From == state && v.Action == action
+		if found {
+			to = append(to, v.To)
+		}
+		return found
+	})
+	return to
+}
+
 // Reaches reports whether a transition leads to the state.
 func (s Set) Reaches(state string) (found bool) {
 	if s.targets != nil {

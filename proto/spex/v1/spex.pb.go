@@ -591,7 +591,7 @@ func (x Forbidden_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Forbidden_Action.Descriptor instead.
 func (Forbidden_Action) EnumDescriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46, 0}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47, 0}
 }
 
 // ReadInfo states how fresh a response is.
@@ -1095,6 +1095,110 @@ func (x *HeldStep) GetUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+// LostStep is a held step that could not be applied. It has no place in the history.
+type LostStep struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	RequestId string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Action    string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
+	// Empty if the request named no state.
+	ToState string `protobuf:"bytes,3,opt,name=to_state,json=toState,proto3" json:"to_state,omitempty"`
+	// When the step arrived.
+	Time      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	LostTime  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=lost_time,json=lostTime,proto3" json:"lost_time,omitempty"`
+	Reason    v1.LossReason          `protobuf:"varint,7,opt,name=reason,proto3,enum=spex.types.v1.LossReason" json:"reason,omitempty"`
+	// Why, and what to do.
+	Explanation   string `protobuf:"bytes,8,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostStep) Reset() {
+	*x = LostStep{}
+	mi := &file_spex_v1_spex_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostStep) ProtoMessage() {}
+
+func (x *LostStep) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostStep.ProtoReflect.Descriptor instead.
+func (*LostStep) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *LostStep) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *LostStep) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *LostStep) GetToState() string {
+	if x != nil {
+		return x.ToState
+	}
+	return ""
+}
+
+func (x *LostStep) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *LostStep) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EventTime
+	}
+	return nil
+}
+
+func (x *LostStep) GetLostTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LostTime
+	}
+	return nil
+}
+
+func (x *LostStep) GetReason() v1.LossReason {
+	if x != nil {
+		return x.Reason
+	}
+	return v1.LossReason(0)
+}
+
+func (x *LostStep) GetExplanation() string {
+	if x != nil {
+		return x.Explanation
+	}
+	return ""
+}
+
 // StepResponse describes a stored step.
 type StepResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -1131,14 +1235,22 @@ type StepResponse struct {
 	Meta      map[string]string `protobuf:"bytes,101,rep,name=meta,proto3" json:"meta,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	LastSteps []*Step           `protobuf:"bytes,102,rep,name=last_steps,json=lastSteps,proto3" json:"last_steps,omitempty"`
 	// Set while the step is held. A held step has no seq, and its verdict is VERDICT_PENDING.
-	Held          *HeldStep `protobuf:"bytes,180,opt,name=held,proto3" json:"held,omitempty"`
+	Held *HeldStep `protobuf:"bytes,180,opt,name=held,proto3" json:"held,omitempty"`
+	// Whether the step was fine: "ok", "new" (allowed, and not seen before), "forbidden", "unclear"
+	// (a learned model is not enough to tell) or "pending" (held, or not judged yet). Empty for a
+	// duplicate whose verdict is no longer kept.
+	Conformance string `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	// Why, in a sentence or two; empty for "ok".
+	Explanation string `protobuf:"bytes,231,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// Set for a forbidden step that an earlier step explains.
+	Origin        *v1.Origin `protobuf:"bytes,232,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepResponse) Reset() {
 	*x = StepResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[5]
+	mi := &file_spex_v1_spex_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1262,7 @@ func (x *StepResponse) String() string {
 func (*StepResponse) ProtoMessage() {}
 
 func (x *StepResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[5]
+	mi := &file_spex_v1_spex_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1275,7 @@ func (x *StepResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepResponse.ProtoReflect.Descriptor instead.
 func (*StepResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{5}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StepResponse) GetNamespace() string {
@@ -1320,6 +1432,27 @@ func (x *StepResponse) GetHeld() *HeldStep {
 	return nil
 }
 
+func (x *StepResponse) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *StepResponse) GetExplanation() string {
+	if x != nil {
+		return x.Explanation
+	}
+	return ""
+}
+
+func (x *StepResponse) GetOrigin() *v1.Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
 type TransitionBatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Up to 1,000.
@@ -1330,7 +1463,7 @@ type TransitionBatchRequest struct {
 
 func (x *TransitionBatchRequest) Reset() {
 	*x = TransitionBatchRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[6]
+	mi := &file_spex_v1_spex_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1475,7 @@ func (x *TransitionBatchRequest) String() string {
 func (*TransitionBatchRequest) ProtoMessage() {}
 
 func (x *TransitionBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[6]
+	mi := &file_spex_v1_spex_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1488,7 @@ func (x *TransitionBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionBatchRequest.ProtoReflect.Descriptor instead.
 func (*TransitionBatchRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{6}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TransitionBatchRequest) GetTransitions() []*TransitionRequest {
@@ -1379,7 +1512,7 @@ type TransitionResult struct {
 
 func (x *TransitionResult) Reset() {
 	*x = TransitionResult{}
-	mi := &file_spex_v1_spex_proto_msgTypes[7]
+	mi := &file_spex_v1_spex_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1524,7 @@ func (x *TransitionResult) String() string {
 func (*TransitionResult) ProtoMessage() {}
 
 func (x *TransitionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[7]
+	mi := &file_spex_v1_spex_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1537,7 @@ func (x *TransitionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionResult.ProtoReflect.Descriptor instead.
 func (*TransitionResult) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{7}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TransitionResult) GetRequestId() string {
@@ -1465,7 +1598,7 @@ type TransitionBatchResponse struct {
 
 func (x *TransitionBatchResponse) Reset() {
 	*x = TransitionBatchResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[8]
+	mi := &file_spex_v1_spex_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1610,7 @@ func (x *TransitionBatchResponse) String() string {
 func (*TransitionBatchResponse) ProtoMessage() {}
 
 func (x *TransitionBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[8]
+	mi := &file_spex_v1_spex_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1623,7 @@ func (x *TransitionBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransitionBatchResponse.ProtoReflect.Descriptor instead.
 func (*TransitionBatchResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{8}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TransitionBatchResponse) GetResults() []*TransitionResult {
@@ -1509,7 +1642,7 @@ type CallsRequest struct {
 
 func (x *CallsRequest) Reset() {
 	*x = CallsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[9]
+	mi := &file_spex_v1_spex_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1654,7 @@ func (x *CallsRequest) String() string {
 func (*CallsRequest) ProtoMessage() {}
 
 func (x *CallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[9]
+	mi := &file_spex_v1_spex_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1667,7 @@ func (x *CallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallsRequest.ProtoReflect.Descriptor instead.
 func (*CallsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{9}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CallsRequest) GetCalls() []*Call {
@@ -1561,7 +1694,7 @@ type Call struct {
 
 func (x *Call) Reset() {
 	*x = Call{}
-	mi := &file_spex_v1_spex_proto_msgTypes[10]
+	mi := &file_spex_v1_spex_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1573,7 +1706,7 @@ func (x *Call) String() string {
 func (*Call) ProtoMessage() {}
 
 func (x *Call) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[10]
+	mi := &file_spex_v1_spex_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1586,7 +1719,7 @@ func (x *Call) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Call.ProtoReflect.Descriptor instead.
 func (*Call) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{10}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Call) GetTag() uint64 {
@@ -1678,7 +1811,7 @@ type CallsResponse struct {
 
 func (x *CallsResponse) Reset() {
 	*x = CallsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[11]
+	mi := &file_spex_v1_spex_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1823,7 @@ func (x *CallsResponse) String() string {
 func (*CallsResponse) ProtoMessage() {}
 
 func (x *CallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[11]
+	mi := &file_spex_v1_spex_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1836,7 @@ func (x *CallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallsResponse.ProtoReflect.Descriptor instead.
 func (*CallsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{11}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CallsResponse) GetAnswers() []*Answer {
@@ -1736,7 +1869,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_spex_v1_spex_proto_msgTypes[12]
+	mi := &file_spex_v1_spex_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +1881,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[12]
+	mi := &file_spex_v1_spex_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +1894,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{12}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Answer) GetTag() uint64 {
@@ -1860,7 +1993,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_spex_v1_spex_proto_msgTypes[13]
+	mi := &file_spex_v1_spex_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +2005,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[13]
+	mi := &file_spex_v1_spex_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +2018,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{13}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Routes) GetRanges() []*SlotRange {
@@ -1912,7 +2045,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	mi := &file_spex_v1_spex_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2057,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[14]
+	mi := &file_spex_v1_spex_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2070,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{14}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SlotRange) GetFirstSlot() uint32 {
@@ -1967,7 +2100,7 @@ type GetInstanceRequest struct {
 
 func (x *GetInstanceRequest) Reset() {
 	*x = GetInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	mi := &file_spex_v1_spex_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2112,7 @@ func (x *GetInstanceRequest) String() string {
 func (*GetInstanceRequest) ProtoMessage() {}
 
 func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[15]
+	mi := &file_spex_v1_spex_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2125,7 @@ func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceRequest.ProtoReflect.Descriptor instead.
 func (*GetInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{15}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetInstanceRequest) GetNamespace() string {
@@ -2051,14 +2184,18 @@ type Instance struct {
 	Held      uint32                 `protobuf:"varint,180,opt,name=held,proto3" json:"held,omitempty"`
 	HeldSince *timestamppb.Timestamp `protobuf:"bytes,181,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"`
 	// The missing request ids that these steps wait for, up to 16.
-	WaitsFor      []string `protobuf:"bytes,182,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	WaitsFor []string `protobuf:"bytes,182,rep,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	// The worst conformance of its steps, in the order ok, new, pending, unclear, forbidden.
+	Conformance string `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	// How many held steps could not be applied, up to 100.
+	Lost          uint32 `protobuf:"varint,231,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_spex_v1_spex_proto_msgTypes[16]
+	mi := &file_spex_v1_spex_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2207,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[16]
+	mi := &file_spex_v1_spex_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2220,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{16}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Instance) GetNamespace() string {
@@ -2226,6 +2363,20 @@ func (x *Instance) GetWaitsFor() []string {
 	return nil
 }
 
+func (x *Instance) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *Instance) GetLost() uint32 {
+	if x != nil {
+		return x.Lost
+	}
+	return 0
+}
+
 // Step is one entry of a history. The initialisation is seq 1 with an empty `from_state`.
 type Step struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2242,14 +2393,19 @@ type Step struct {
 	// violation of the specification.
 	RunViolation *v1.RunViolation `protobuf:"bytes,60,opt,name=run_violation,json=runViolation,proto3" json:"run_violation,omitempty"`
 	// See StepResponse.
-	Allowed       bool `protobuf:"varint,100,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Allowed     bool       `protobuf:"varint,100,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Conformance string     `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	Explanation string     `protobuf:"bytes,231,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	Origin      *v1.Origin `protobuf:"bytes,232,opt,name=origin,proto3" json:"origin,omitempty"`
+	// Set if the instance timed out after this step, also once a later step has come.
+	TimedOut      bool `protobuf:"varint,233,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_v1_spex_proto_msgTypes[17]
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2417,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[17]
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2430,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{17}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Step) GetSeq() uint64 {
@@ -2347,19 +2503,49 @@ func (x *Step) GetAllowed() bool {
 	return false
 }
 
+func (x *Step) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *Step) GetExplanation() string {
+	if x != nil {
+		return x.Explanation
+	}
+	return ""
+}
+
+func (x *Step) GetOrigin() *v1.Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *Step) GetTimedOut() bool {
+	if x != nil {
+		return x.TimedOut
+	}
+	return false
+}
+
 type GetInstanceResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Instance *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
 	Read     *ReadInfo              `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
 	// The held steps, in the order in which they arrived.
-	Held          []*HeldStep `protobuf:"bytes,180,rep,name=held,proto3" json:"held,omitempty"`
+	Held []*HeldStep `protobuf:"bytes,180,rep,name=held,proto3" json:"held,omitempty"`
+	// The last 100 lost steps, the oldest first.
+	Lost          []*LostStep `protobuf:"bytes,230,rep,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2557,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2570,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -2408,6 +2594,13 @@ func (x *GetInstanceResponse) GetHeld() []*HeldStep {
 	return nil
 }
 
+func (x *GetInstanceResponse) GetLost() []*LostStep {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
 type GetHistoryRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Namespace   string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2424,7 +2617,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2436,7 +2629,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2449,7 +2642,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetHistoryRequest) GetNamespace() string {
@@ -2511,13 +2704,14 @@ type GetHistoryResponse struct {
 	Read         *ReadInfo `protobuf:"bytes,5,opt,name=read,proto3" json:"read,omitempty"`
 	// In the first page only; see GetInstanceResponse.
 	Held          []*HeldStep `protobuf:"bytes,180,rep,name=held,proto3" json:"held,omitempty"`
+	Lost          []*LostStep `protobuf:"bytes,230,rep,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2529,7 +2723,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2542,7 +2736,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetHistoryResponse) GetInstance() *Instance {
@@ -2587,6 +2781,13 @@ func (x *GetHistoryResponse) GetHeld() []*HeldStep {
 	return nil
 }
 
+func (x *GetHistoryResponse) GetLost() []*LostStep {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
 type ListInstancesRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -2617,7 +2818,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2830,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2843,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListInstancesRequest) GetNamespace() string {
@@ -2725,7 +2926,7 @@ type ShardFailure struct {
 
 func (x *ShardFailure) Reset() {
 	*x = ShardFailure{}
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2938,7 @@ func (x *ShardFailure) String() string {
 func (*ShardFailure) ProtoMessage() {}
 
 func (x *ShardFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2951,7 @@ func (x *ShardFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardFailure.ProtoReflect.Descriptor instead.
 func (*ShardFailure) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ShardFailure) GetShard() uint32 {
@@ -2786,7 +2987,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2798,7 +2999,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2811,7 +3012,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -2877,7 +3078,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2889,7 +3090,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2902,7 +3103,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteInstanceRequest) GetNamespace() string {
@@ -2946,7 +3147,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3159,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3172,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteInstanceResponse) GetDeleted() bool {
@@ -3020,7 +3221,7 @@ type DeleteMatchingRequest struct {
 
 func (x *DeleteMatchingRequest) Reset() {
 	*x = DeleteMatchingRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +3233,7 @@ func (x *DeleteMatchingRequest) String() string {
 func (*DeleteMatchingRequest) ProtoMessage() {}
 
 func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3246,7 @@ func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteMatchingRequest) GetNamespace() string {
@@ -3118,7 +3319,7 @@ type DeleteMatchingResponse struct {
 
 func (x *DeleteMatchingResponse) Reset() {
 	*x = DeleteMatchingResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3130,7 +3331,7 @@ func (x *DeleteMatchingResponse) String() string {
 func (*DeleteMatchingResponse) ProtoMessage() {}
 
 func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3143,7 +3344,7 @@ func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteMatchingResponse) GetMatched() uint64 {
@@ -3213,7 +3414,7 @@ type ApplySpecificationRequest struct {
 
 func (x *ApplySpecificationRequest) Reset() {
 	*x = ApplySpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3426,7 @@ func (x *ApplySpecificationRequest) String() string {
 func (*ApplySpecificationRequest) ProtoMessage() {}
 
 func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3439,7 @@ func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationRequest.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ApplySpecificationRequest) GetNamespace() string {
@@ -3277,14 +3478,20 @@ type ApplySpecificationResponse struct {
 	AddedCount   uint32           `protobuf:"varint,105,opt,name=added_count,json=addedCount,proto3" json:"added_count,omitempty"`
 	RemovedCount uint32           `protobuf:"varint,106,opt,name=removed_count,json=removedCount,proto3" json:"removed_count,omitempty"`
 	// How many transitions the model adopted from the model of the previous version.
-	TakenOver     uint32 `protobuf:"varint,107,opt,name=taken_over,json=takenOver,proto3" json:"taken_over,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TakenOver uint32 `protobuf:"varint,107,opt,name=taken_over,json=takenOver,proto3" json:"taken_over,omitempty"`
+	// The accepted transitions of the previous version that are accepted in this one too, and those
+	// that are neither accepted nor in the specification. Up to 100 of each.
+	AcceptancesKept         []*v1.Transition `protobuf:"bytes,230,rep,name=acceptances_kept,json=acceptancesKept,proto3" json:"acceptances_kept,omitempty"`
+	AcceptancesDropped      []*v1.Transition `protobuf:"bytes,231,rep,name=acceptances_dropped,json=acceptancesDropped,proto3" json:"acceptances_dropped,omitempty"`
+	AcceptancesKeptCount    uint32           `protobuf:"varint,232,opt,name=acceptances_kept_count,json=acceptancesKeptCount,proto3" json:"acceptances_kept_count,omitempty"`
+	AcceptancesDroppedCount uint32           `protobuf:"varint,233,opt,name=acceptances_dropped_count,json=acceptancesDroppedCount,proto3" json:"acceptances_dropped_count,omitempty"`
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
 }
 
 func (x *ApplySpecificationResponse) Reset() {
 	*x = ApplySpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3503,7 @@ func (x *ApplySpecificationResponse) String() string {
 func (*ApplySpecificationResponse) ProtoMessage() {}
 
 func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3516,7 @@ func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationResponse.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ApplySpecificationResponse) GetName() string {
@@ -3403,6 +3610,34 @@ func (x *ApplySpecificationResponse) GetTakenOver() uint32 {
 	return 0
 }
 
+func (x *ApplySpecificationResponse) GetAcceptancesKept() []*v1.Transition {
+	if x != nil {
+		return x.AcceptancesKept
+	}
+	return nil
+}
+
+func (x *ApplySpecificationResponse) GetAcceptancesDropped() []*v1.Transition {
+	if x != nil {
+		return x.AcceptancesDropped
+	}
+	return nil
+}
+
+func (x *ApplySpecificationResponse) GetAcceptancesKeptCount() uint32 {
+	if x != nil {
+		return x.AcceptancesKeptCount
+	}
+	return 0
+}
+
+func (x *ApplySpecificationResponse) GetAcceptancesDroppedCount() uint32 {
+	if x != nil {
+		return x.AcceptancesDroppedCount
+	}
+	return 0
+}
+
 type GetSpecificationRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -3415,7 +3650,7 @@ type GetSpecificationRequest struct {
 
 func (x *GetSpecificationRequest) Reset() {
 	*x = GetSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3427,7 +3662,7 @@ func (x *GetSpecificationRequest) String() string {
 func (*GetSpecificationRequest) ProtoMessage() {}
 
 func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3440,7 +3675,7 @@ func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*GetSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetSpecificationRequest) GetNamespace() string {
@@ -3475,7 +3710,7 @@ type GetSpecificationResponse struct {
 
 func (x *GetSpecificationResponse) Reset() {
 	*x = GetSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3487,7 +3722,7 @@ func (x *GetSpecificationResponse) String() string {
 func (*GetSpecificationResponse) ProtoMessage() {}
 
 func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3500,7 +3735,7 @@ func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*GetSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetSpecificationResponse) GetVersion() uint64 {
@@ -3532,7 +3767,7 @@ type ListSpecificationsRequest struct {
 
 func (x *ListSpecificationsRequest) Reset() {
 	*x = ListSpecificationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +3779,7 @@ func (x *ListSpecificationsRequest) String() string {
 func (*ListSpecificationsRequest) ProtoMessage() {}
 
 func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +3792,7 @@ func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsRequest.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListSpecificationsRequest) GetNamespace() string {
@@ -3612,7 +3847,7 @@ type SpecificationInfo struct {
 
 func (x *SpecificationInfo) Reset() {
 	*x = SpecificationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3624,7 +3859,7 @@ func (x *SpecificationInfo) String() string {
 func (*SpecificationInfo) ProtoMessage() {}
 
 func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3637,7 +3872,7 @@ func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationInfo.ProtoReflect.Descriptor instead.
 func (*SpecificationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SpecificationInfo) GetName() string {
@@ -3704,7 +3939,7 @@ type ListSpecificationsResponse struct {
 
 func (x *ListSpecificationsResponse) Reset() {
 	*x = ListSpecificationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3716,7 +3951,7 @@ func (x *ListSpecificationsResponse) String() string {
 func (*ListSpecificationsResponse) ProtoMessage() {}
 
 func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3729,7 +3964,7 @@ func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsResponse.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListSpecificationsResponse) GetSpecifications() []*SpecificationInfo {
@@ -3777,7 +4012,7 @@ type DeleteSpecificationRequest struct {
 
 func (x *DeleteSpecificationRequest) Reset() {
 	*x = DeleteSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3789,7 +4024,7 @@ func (x *DeleteSpecificationRequest) String() string {
 func (*DeleteSpecificationRequest) ProtoMessage() {}
 
 func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3802,7 +4037,7 @@ func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteSpecificationRequest) GetNamespace() string {
@@ -3828,7 +4063,7 @@ type DeleteSpecificationResponse struct {
 
 func (x *DeleteSpecificationResponse) Reset() {
 	*x = DeleteSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3840,7 +4075,7 @@ func (x *DeleteSpecificationResponse) String() string {
 func (*DeleteSpecificationResponse) ProtoMessage() {}
 
 func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3853,7 +4088,7 @@ func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteSpecificationResponse) GetCatalogIndex() uint64 {
@@ -3872,7 +4107,7 @@ type ListModelsRequest struct {
 
 func (x *ListModelsRequest) Reset() {
 	*x = ListModelsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +4119,7 @@ func (x *ListModelsRequest) String() string {
 func (*ListModelsRequest) ProtoMessage() {}
 
 func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +4132,7 @@ func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsRequest.ProtoReflect.Descriptor instead.
 func (*ListModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListModelsRequest) GetNamespace() string {
@@ -3929,7 +4164,7 @@ type ModelInfo struct {
 
 func (x *ModelInfo) Reset() {
 	*x = ModelInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3941,7 +4176,7 @@ func (x *ModelInfo) String() string {
 func (*ModelInfo) ProtoMessage() {}
 
 func (x *ModelInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3954,7 +4189,7 @@ func (x *ModelInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelInfo.ProtoReflect.Descriptor instead.
 func (*ModelInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ModelInfo) GetSpec() string {
@@ -4038,7 +4273,7 @@ type ListModelsResponse struct {
 
 func (x *ListModelsResponse) Reset() {
 	*x = ListModelsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4285,7 @@ func (x *ListModelsResponse) String() string {
 func (*ListModelsResponse) ProtoMessage() {}
 
 func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4298,7 @@ func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsResponse.ProtoReflect.Descriptor instead.
 func (*ListModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListModelsResponse) GetModels() []*ModelInfo {
@@ -4094,7 +4329,7 @@ type GetModelRequest struct {
 
 func (x *GetModelRequest) Reset() {
 	*x = GetModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4341,7 @@ func (x *GetModelRequest) String() string {
 func (*GetModelRequest) ProtoMessage() {}
 
 func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4354,7 @@ func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelRequest.ProtoReflect.Descriptor instead.
 func (*GetModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetModelRequest) GetNamespace() string {
@@ -4162,14 +4397,17 @@ type GetModelResponse struct {
 	Coverage *Coverage `protobuf:"bytes,101,opt,name=coverage,proto3" json:"coverage,omitempty"`
 	// In the first message. Recently learned transitions and the counts of these shards
 	// are missing.
-	Failures      []*ShardFailure `protobuf:"bytes,102,rep,name=failures,proto3" json:"failures,omitempty"`
+	Failures []*ShardFailure `protobuf:"bytes,102,rep,name=failures,proto3" json:"failures,omitempty"`
+	// In the first message: up to 100 transitions that the model allows although they look wrong, a
+	// sentence for each.
+	Warnings      []string `protobuf:"bytes,230,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetModelResponse) Reset() {
 	*x = GetModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4181,7 +4419,7 @@ func (x *GetModelResponse) String() string {
 func (*GetModelResponse) ProtoMessage() {}
 
 func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4194,7 +4432,7 @@ func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelResponse.ProtoReflect.Descriptor instead.
 func (*GetModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetModelResponse) GetInfo() *ModelInfo {
@@ -4232,6 +4470,13 @@ func (x *GetModelResponse) GetFailures() []*ShardFailure {
 	return nil
 }
 
+func (x *GetModelResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // Activity states how often a transition happened, on all shards and in all versions
 // of the specification since the first one was applied.
 type Activity struct {
@@ -4252,7 +4497,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4264,7 +4509,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4277,7 +4522,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Activity) GetCount() uint64 {
@@ -4333,7 +4578,7 @@ type Frequency struct {
 
 func (x *Frequency) Reset() {
 	*x = Frequency{}
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4345,7 +4590,7 @@ func (x *Frequency) String() string {
 func (*Frequency) ProtoMessage() {}
 
 func (x *Frequency) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4358,7 +4603,7 @@ func (x *Frequency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frequency.ProtoReflect.Descriptor instead.
 func (*Frequency) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Frequency) GetTime() *timestamppb.Timestamp {
@@ -4388,7 +4633,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4400,7 +4645,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4413,7 +4658,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Coverage) GetSeen() uint32 {
@@ -4454,7 +4699,7 @@ type ImportModelRequest struct {
 
 func (x *ImportModelRequest) Reset() {
 	*x = ImportModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4466,7 +4711,7 @@ func (x *ImportModelRequest) String() string {
 func (*ImportModelRequest) ProtoMessage() {}
 
 func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4479,7 +4724,7 @@ func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelRequest.ProtoReflect.Descriptor instead.
 func (*ImportModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ImportModelRequest) GetNamespace() string {
@@ -4538,7 +4783,7 @@ type Forbidden struct {
 
 func (x *Forbidden) Reset() {
 	*x = Forbidden{}
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4795,7 @@ func (x *Forbidden) String() string {
 func (*Forbidden) ProtoMessage() {}
 
 func (x *Forbidden) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4808,7 @@ func (x *Forbidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forbidden.ProtoReflect.Descriptor instead.
 func (*Forbidden) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Forbidden) GetAction() Forbidden_Action {
@@ -4603,7 +4848,7 @@ type ImportModelResponse struct {
 
 func (x *ImportModelResponse) Reset() {
 	*x = ImportModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4615,7 +4860,7 @@ func (x *ImportModelResponse) String() string {
 func (*ImportModelResponse) ProtoMessage() {}
 
 func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4628,7 +4873,7 @@ func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelResponse.ProtoReflect.Descriptor instead.
 func (*ImportModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ImportModelResponse) GetModel() *ModelInfo {
@@ -4677,7 +4922,7 @@ type SealModelRequest struct {
 
 func (x *SealModelRequest) Reset() {
 	*x = SealModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4689,7 +4934,7 @@ func (x *SealModelRequest) String() string {
 func (*SealModelRequest) ProtoMessage() {}
 
 func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4702,7 +4947,7 @@ func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelRequest.ProtoReflect.Descriptor instead.
 func (*SealModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SealModelRequest) GetNamespace() string {
@@ -4732,14 +4977,16 @@ type SealModelResponse struct {
 	CatalogIndex uint64                 `protobuf:"varint,2,opt,name=catalog_index,json=catalogIndex,proto3" json:"catalog_index,omitempty"`
 	// The transitions that the specification forbids and that the seal left out or
 	// accepted; up to 100.
-	Forbidden     []*v1.Transition `protobuf:"bytes,100,rep,name=forbidden,proto3" json:"forbidden,omitempty"`
+	Forbidden []*v1.Transition `protobuf:"bytes,100,rep,name=forbidden,proto3" json:"forbidden,omitempty"`
+	// See GetModelResponse.
+	Warnings      []string `protobuf:"bytes,230,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SealModelResponse) Reset() {
 	*x = SealModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4751,7 +4998,7 @@ func (x *SealModelResponse) String() string {
 func (*SealModelResponse) ProtoMessage() {}
 
 func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4764,7 +5011,7 @@ func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelResponse.ProtoReflect.Descriptor instead.
 func (*SealModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SealModelResponse) GetModel() *ModelInfo {
@@ -4788,6 +5035,13 @@ func (x *SealModelResponse) GetForbidden() []*v1.Transition {
 	return nil
 }
 
+func (x *SealModelResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type LearnModelRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -4798,7 +5052,7 @@ type LearnModelRequest struct {
 
 func (x *LearnModelRequest) Reset() {
 	*x = LearnModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4810,7 +5064,7 @@ func (x *LearnModelRequest) String() string {
 func (*LearnModelRequest) ProtoMessage() {}
 
 func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4823,7 +5077,7 @@ func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelRequest.ProtoReflect.Descriptor instead.
 func (*LearnModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LearnModelRequest) GetNamespace() string {
@@ -4850,7 +5104,7 @@ type LearnModelResponse struct {
 
 func (x *LearnModelResponse) Reset() {
 	*x = LearnModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4862,7 +5116,7 @@ func (x *LearnModelResponse) String() string {
 func (*LearnModelResponse) ProtoMessage() {}
 
 func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4875,7 +5129,7 @@ func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelResponse.ProtoReflect.Descriptor instead.
 func (*LearnModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LearnModelResponse) GetModel() *ModelInfo {
@@ -4916,7 +5170,7 @@ type ListDeviationsRequest struct {
 
 func (x *ListDeviationsRequest) Reset() {
 	*x = ListDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4928,7 +5182,7 @@ func (x *ListDeviationsRequest) String() string {
 func (*ListDeviationsRequest) ProtoMessage() {}
 
 func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4941,7 +5195,7 @@ func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListDeviationsRequest) GetNamespace() string {
@@ -5013,13 +5267,14 @@ type Occurrence struct {
 	Instance      string                 `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
 	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	EventTime     *timestamppb.Timestamp `protobuf:"bytes,230,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Occurrence) Reset() {
 	*x = Occurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5031,7 +5286,7 @@ func (x *Occurrence) String() string {
 func (*Occurrence) ProtoMessage() {}
 
 func (x *Occurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5044,7 +5299,7 @@ func (x *Occurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Occurrence.ProtoReflect.Descriptor instead.
 func (*Occurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Occurrence) GetInstance() string {
@@ -5064,6 +5319,13 @@ func (x *Occurrence) GetSeq() uint64 {
 func (x *Occurrence) GetTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Time
+	}
+	return nil
+}
+
+func (x *Occurrence) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EventTime
 	}
 	return nil
 }
@@ -5091,8 +5353,8 @@ type DeviationInfo struct {
 	Rejection *Rejection `protobuf:"bytes,70,opt,name=rejection,proto3" json:"rejection,omitempty"`
 	// The model had not seen the step, and the specification allows it.
 	Allowed bool `protobuf:"varint,100,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	// Set for a step that the model learned or accepted, although the run of an instance
-	// proved with this step that the specification forbids it. The verdict is OK then.
+	// Set if only the run of an instance proved that the specification forbids the step. The
+	// verdict is OK if a learning model took the step.
 	RunViolation *v1.RunViolation `protobuf:"bytes,101,opt,name=run_violation,json=runViolation,proto3" json:"run_violation,omitempty"`
 	// The newest occurrences that the cluster still has reports of, the latest first.
 	Occurrences []*Occurrence `protobuf:"bytes,210,rep,name=occurrences,proto3" json:"occurrences,omitempty"`
@@ -5106,13 +5368,20 @@ type DeviationInfo struct {
 	// Unset if the program gave no time, or if a release before this field stored the step.
 	FirstEventTime *timestamppb.Timestamp `protobuf:"bytes,213,opt,name=first_event_time,json=firstEventTime,proto3" json:"first_event_time,omitempty"`
 	LastEventTime  *timestamppb.Timestamp `protobuf:"bytes,214,opt,name=last_event_time,json=lastEventTime,proto3" json:"last_event_time,omitempty"`
+	// The worst conformance of its steps and their consequences: "new", "unclear" or "forbidden".
+	Conformance string `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	// Unset if there are none. The field count leaves them out.
+	Consequences *v1.Consequences `protobuf:"bytes,231,opt,name=consequences,proto3" json:"consequences,omitempty"`
+	// When the cluster stored the newest step or consequence. The first and the last occurrence are
+	// chosen by event time, so this may be later than last_time.
+	LastStoredTime *timestamppb.Timestamp `protobuf:"bytes,232,opt,name=last_stored_time,json=lastStoredTime,proto3" json:"last_stored_time,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +5393,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5137,7 +5406,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -5287,6 +5556,27 @@ func (x *DeviationInfo) GetLastEventTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *DeviationInfo) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *DeviationInfo) GetConsequences() *v1.Consequences {
+	if x != nil {
+		return x.Consequences
+	}
+	return nil
+}
+
+func (x *DeviationInfo) GetLastStoredTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastStoredTime
+	}
+	return nil
+}
+
 // Rejection is the record of a review that found a deviation wrong.
 type Rejection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -5301,7 +5591,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5313,7 +5603,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5326,7 +5616,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -5382,7 +5672,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5394,7 +5684,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5407,7 +5697,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -5487,7 +5777,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5499,7 +5789,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5512,7 +5802,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -5563,7 +5853,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5575,7 +5865,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5588,7 +5878,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -5672,7 +5962,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5684,7 +5974,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5697,7 +5987,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -5754,7 +6044,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5766,7 +6056,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5779,7 +6069,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -5817,7 +6107,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5829,7 +6119,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5842,7 +6132,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -5900,7 +6190,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5912,7 +6202,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5925,7 +6215,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -6025,7 +6315,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6037,7 +6327,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6050,7 +6340,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -6092,7 +6382,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6394,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6407,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -6181,7 +6471,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6193,7 +6483,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6206,7 +6496,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GraphState) GetName() string {
@@ -6280,7 +6570,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6292,7 +6582,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6305,7 +6595,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -6376,7 +6666,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6388,7 +6678,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6401,7 +6691,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -6444,7 +6734,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6456,7 +6746,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6469,7 +6759,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -6538,16 +6828,18 @@ func (x *GetGraphResponse) GetShare() float64 {
 type ListDeviationsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of the request, then by transition.
-	Deviations    []*DeviationInfo `protobuf:"bytes,1,rep,name=deviations,proto3" json:"deviations,omitempty"`
-	Failures      []*ShardFailure  `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
-	Truncated     bool             `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	Deviations []*DeviationInfo `protobuf:"bytes,1,rep,name=deviations,proto3" json:"deviations,omitempty"`
+	Failures   []*ShardFailure  `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
+	Truncated  bool             `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The versions with more kinds of deviations than a shard lists. If there are any, truncated is set.
+	Overflow      []*DeviationOverflow `protobuf:"bytes,230,rep,name=overflow,proto3" json:"overflow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6559,7 +6851,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6572,7 +6864,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -6596,6 +6888,99 @@ func (x *ListDeviationsResponse) GetTruncated() bool {
 	return false
 }
 
+func (x *ListDeviationsResponse) GetOverflow() []*DeviationOverflow {
+	if x != nil {
+		return x.Overflow
+	}
+	return nil
+}
+
+// DeviationOverflow counts the deviating steps of a version that are in no listed deviation.
+type DeviationOverflow struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Spec        string                 `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	SpecVersion uint64                 `protobuf:"varint,2,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	Steps       uint64                 `protobuf:"varint,3,opt,name=steps,proto3" json:"steps,omitempty"`
+	// How many of these steps were forbidden, and how many unclear.
+	ForbiddenSteps uint64                 `protobuf:"varint,4,opt,name=forbidden_steps,json=forbiddenSteps,proto3" json:"forbidden_steps,omitempty"`
+	UnclearSteps   uint64                 `protobuf:"varint,5,opt,name=unclear_steps,json=unclearSteps,proto3" json:"unclear_steps,omitempty"`
+	LastStoredTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_stored_time,json=lastStoredTime,proto3" json:"last_stored_time,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *DeviationOverflow) Reset() {
+	*x = DeviationOverflow{}
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeviationOverflow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeviationOverflow) ProtoMessage() {}
+
+func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
+func (*DeviationOverflow) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *DeviationOverflow) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *DeviationOverflow) GetSpecVersion() uint64 {
+	if x != nil {
+		return x.SpecVersion
+	}
+	return 0
+}
+
+func (x *DeviationOverflow) GetSteps() uint64 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *DeviationOverflow) GetForbiddenSteps() uint64 {
+	if x != nil {
+		return x.ForbiddenSteps
+	}
+	return 0
+}
+
+func (x *DeviationOverflow) GetUnclearSteps() uint64 {
+	if x != nil {
+		return x.UnclearSteps
+	}
+	return 0
+}
+
+func (x *DeviationOverflow) GetLastStoredTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastStoredTime
+	}
+	return nil
+}
+
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also compute the state hashes. Each replica then walks over its whole state.
@@ -6606,7 +6991,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6618,7 +7003,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6631,7 +7016,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -6675,7 +7060,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6687,7 +7072,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6700,7 +7085,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -6843,7 +7228,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6855,7 +7240,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6868,7 +7253,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -6961,7 +7346,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6973,7 +7358,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6986,7 +7371,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -7071,7 +7456,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7083,7 +7468,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7096,7 +7481,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -7170,7 +7555,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7182,7 +7567,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7195,7 +7580,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 type GetVersionResponse struct {
@@ -7209,7 +7594,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7221,7 +7606,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7234,7 +7619,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -7278,7 +7663,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7290,7 +7675,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7303,7 +7688,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -7342,7 +7727,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7354,7 +7739,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7367,7 +7752,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 type GetSettingsResponse struct {
@@ -7381,7 +7766,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7393,7 +7778,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7406,7 +7791,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -7437,7 +7822,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7449,7 +7834,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7462,7 +7847,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -7506,7 +7891,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7518,7 +7903,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7531,7 +7916,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -7575,7 +7960,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7587,7 +7972,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7600,7 +7985,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -7666,7 +8051,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7678,7 +8063,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7691,7 +8076,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -7730,7 +8115,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7742,7 +8127,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7755,7 +8140,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 type GetPlanResponse struct {
@@ -7780,7 +8165,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7792,7 +8177,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7805,7 +8190,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -7868,7 +8253,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7880,7 +8265,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7893,7 +8278,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -7923,7 +8308,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7935,7 +8320,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7948,7 +8333,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -7992,7 +8377,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8004,7 +8389,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8017,7 +8402,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -8052,7 +8437,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8064,7 +8449,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8077,7 +8462,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -8106,7 +8491,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8118,7 +8503,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8131,7 +8516,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -8159,7 +8544,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8171,7 +8556,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8184,7 +8569,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -8209,7 +8594,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8221,7 +8606,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8234,7 +8619,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 type FinishUpgradeResponse struct {
@@ -8248,7 +8633,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8260,7 +8645,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8273,7 +8658,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -8300,7 +8685,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8312,7 +8697,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8325,7 +8710,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -8344,7 +8729,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8356,7 +8741,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8369,7 +8754,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -8394,7 +8779,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8406,7 +8791,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8419,7 +8804,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -8509,7 +8894,18 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x129\n" +
 	"\n" +
 	"event_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x120\n" +
-	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xa6\x06\n" +
+	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xd5\x02\n" +
+	"\bLostStep\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tR\trequestId\x12\x16\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\x12\x19\n" +
+	"\bto_state\x18\x03 \x01(\tR\atoState\x12.\n" +
+	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x129\n" +
+	"\n" +
+	"event_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x127\n" +
+	"\tlost_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blostTime\x121\n" +
+	"\x06reason\x18\a \x01(\x0e2\x19.spex.types.v1.LossReasonR\x06reason\x12 \n" +
+	"\vexplanation\x18\b \x01(\tR\vexplanation\"\x9c\a\n" +
 	"\fStepResponse\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -8535,7 +8931,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04meta\x18e \x03(\v2\x1f.spex.v1.StepResponse.MetaEntryR\x04meta\x12,\n" +
 	"\n" +
 	"last_steps\x18f \x03(\v2\r.spex.v1.StepR\tlastSteps\x12&\n" +
-	"\x04held\x18\xb4\x01 \x01(\v2\x11.spex.v1.HeldStepR\x04held\x1a7\n" +
+	"\x04held\x18\xb4\x01 \x01(\v2\x11.spex.v1.HeldStepR\x04held\x12!\n" +
+	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12!\n" +
+	"\vexplanation\x18\xe7\x01 \x01(\tR\vexplanation\x12.\n" +
+	"\x06origin\x18\xe8\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
@@ -8581,7 +8980,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xa5\x06\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xdd\x06\n" +
 	"\bInstance\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -8606,10 +9005,12 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04held\x18\xb4\x01 \x01(\rR\x04held\x12:\n" +
 	"\n" +
 	"held_since\x18\xb5\x01 \x01(\v2\x1a.google.protobuf.TimestampR\theldSince\x12\x1c\n" +
-	"\twaits_for\x18\xb6\x01 \x03(\tR\bwaitsFor\x1a7\n" +
+	"\twaits_for\x18\xb6\x01 \x03(\tR\bwaitsFor\x12!\n" +
+	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12\x13\n" +
+	"\x04lost\x18\xe7\x01 \x01(\rR\x04lost\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x96\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaa\x04\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -8622,11 +9023,16 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\averdict\x18\a \x01(\x0e2\x16.spex.types.v1.VerdictR\averdict\x126\n" +
 	"\tjudgement\x18\b \x01(\v2\x18.spex.types.v1.JudgementR\tjudgement\x12@\n" +
 	"\rrun_violation\x18< \x01(\v2\x1b.spex.types.v1.RunViolationR\frunViolation\x12\x18\n" +
-	"\aallowed\x18d \x01(\bR\aallowed\"\x93\x01\n" +
+	"\aallowed\x18d \x01(\bR\aallowed\x12!\n" +
+	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12!\n" +
+	"\vexplanation\x18\xe7\x01 \x01(\tR\vexplanation\x12.\n" +
+	"\x06origin\x18\xe8\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12\x1c\n" +
+	"\ttimed_out\x18\xe9\x01 \x01(\bR\btimedOut\"\xbb\x01\n" +
 	"\x13GetInstanceResponse\x12-\n" +
 	"\binstance\x18\x01 \x01(\v2\x11.spex.v1.InstanceR\binstance\x12%\n" +
 	"\x04read\x18\x02 \x01(\v2\x11.spex.v1.ReadInfoR\x04read\x12&\n" +
-	"\x04held\x18\xb4\x01 \x03(\v2\x11.spex.v1.HeldStepR\x04held\"\xf5\x01\n" +
+	"\x04held\x18\xb4\x01 \x03(\v2\x11.spex.v1.HeldStepR\x04held\x12&\n" +
+	"\x04lost\x18\xe6\x01 \x03(\v2\x11.spex.v1.LostStepR\x04lost\"\xf5\x01\n" +
 	"\x11GetHistoryRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
@@ -8635,14 +9041,15 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tpage_size\x18\x05 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12!\n" +
-	"\fnewest_first\x18\a \x01(\bR\vnewestFirst\"\x85\x02\n" +
+	"\fnewest_first\x18\a \x01(\bR\vnewestFirst\"\xad\x02\n" +
 	"\x12GetHistoryResponse\x12-\n" +
 	"\binstance\x18\x01 \x01(\v2\x11.spex.v1.InstanceR\binstance\x12#\n" +
 	"\x05steps\x18\x02 \x03(\v2\r.spex.v1.StepR\x05steps\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12$\n" +
 	"\x0efirst_kept_seq\x18\x04 \x01(\x04R\ffirstKeptSeq\x12%\n" +
 	"\x04read\x18\x05 \x01(\v2\x11.spex.v1.ReadInfoR\x04read\x12&\n" +
-	"\x04held\x18\xb4\x01 \x03(\v2\x11.spex.v1.HeldStepR\x04held\"\xd5\x02\n" +
+	"\x04held\x18\xb4\x01 \x03(\v2\x11.spex.v1.HeldStepR\x04held\x12&\n" +
+	"\x04lost\x18\xe6\x01 \x03(\v2\x11.spex.v1.LostStepR\x04lost\"\xd5\x02\n" +
 	"\x14ListInstancesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x14\n" +
@@ -8699,7 +9106,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11unevaluated_error\x18\b \x01(\tR\x10unevaluatedError\"M\n" +
 	"\x19ApplySpecificationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\x90\x04\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\x98\x06\n" +
 	"\x1aApplySpecificationResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x18\n" +
@@ -8717,7 +9124,11 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"addedCount\x12#\n" +
 	"\rremoved_count\x18j \x01(\rR\fremovedCount\x12\x1d\n" +
 	"\n" +
-	"taken_over\x18k \x01(\rR\ttakenOver\"e\n" +
+	"taken_over\x18k \x01(\rR\ttakenOver\x12E\n" +
+	"\x10acceptances_kept\x18\xe6\x01 \x03(\v2\x19.spex.types.v1.TransitionR\x0facceptancesKept\x12K\n" +
+	"\x13acceptances_dropped\x18\xe7\x01 \x03(\v2\x19.spex.types.v1.TransitionR\x12acceptancesDropped\x125\n" +
+	"\x16acceptances_kept_count\x18\xe8\x01 \x01(\rR\x14acceptancesKeptCount\x12;\n" +
+	"\x19acceptances_dropped_count\x18\xe9\x01 \x01(\rR\x17acceptancesDroppedCount\"e\n" +
 	"\x17GetSpecificationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -8781,13 +9192,14 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x03 \x01(\x04R\vspecVersion\x12\x16\n" +
-	"\x06series\x18d \x01(\bR\x06series\"\x88\x02\n" +
+	"\x06series\x18d \x01(\bR\x06series\"\xa5\x02\n" +
 	"\x10GetModelResponse\x12&\n" +
 	"\x04info\x18\x01 \x01(\v2\x12.spex.v1.ModelInfoR\x04info\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12-\n" +
 	"\bactivity\x18d \x03(\v2\x11.spex.v1.ActivityR\bactivity\x12-\n" +
 	"\bcoverage\x18e \x01(\v2\x11.spex.v1.CoverageR\bcoverage\x121\n" +
-	"\bfailures\x18f \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\x8c\x02\n" +
+	"\bfailures\x18f \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12\x1b\n" +
+	"\bwarnings\x18\xe6\x01 \x03(\tR\bwarnings\"\x8c\x02\n" +
 	"\bActivity\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x129\n" +
 	"\n" +
@@ -8830,11 +9242,12 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x10SealModelRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x120\n" +
-	"\tforbidden\x18d \x01(\v2\x12.spex.v1.ForbiddenR\tforbidden\"\x9b\x01\n" +
+	"\tforbidden\x18d \x01(\v2\x12.spex.v1.ForbiddenR\tforbidden\"\xb8\x01\n" +
 	"\x11SealModelResponse\x12(\n" +
 	"\x05model\x18\x01 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12#\n" +
 	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\x127\n" +
-	"\tforbidden\x18d \x03(\v2\x19.spex.types.v1.TransitionR\tforbidden\"E\n" +
+	"\tforbidden\x18d \x03(\v2\x19.spex.types.v1.TransitionR\tforbidden\x12\x1b\n" +
+	"\bwarnings\x18\xe6\x01 \x03(\tR\bwarnings\"E\n" +
 	"\x11LearnModelRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\"c\n" +
@@ -8854,12 +9267,14 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"unreviewed\x18\xd4\x01 \x01(\bR\n" +
 	"unreviewed\x12.\n" +
 	"\x05order\x18\xd5\x01 \x01(\x0e2\x17.spex.v1.DeviationOrderR\x05order\x12!\n" +
-	"\voccurrences\x18\xd6\x01 \x01(\rR\voccurrences\"j\n" +
+	"\voccurrences\x18\xd6\x01 \x01(\rR\voccurrences\"\xa6\x01\n" +
 	"\n" +
 	"Occurrence\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12.\n" +
-	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xba\a\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12:\n" +
+	"\n" +
+	"event_time\x18\xe6\x01 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\"\xe6\b\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -8885,7 +9300,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bactivity\x18\xd3\x01 \x01(\v2\x11.spex.v1.ActivityR\bactivity\x12(\n" +
 	"\x0fallowed_actions\x18\xd4\x01 \x03(\tR\x0eallowedActions\x12E\n" +
 	"\x10first_event_time\x18\xd5\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x0efirstEventTime\x12C\n" +
-	"\x0flast_event_time\x18\xd6\x01 \x01(\v2\x1a.google.protobuf.TimestampR\rlastEventTime\"\x87\x01\n" +
+	"\x0flast_event_time\x18\xd6\x01 \x01(\v2\x1a.google.protobuf.TimestampR\rlastEventTime\x12!\n" +
+	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12@\n" +
+	"\fconsequences\x18\xe7\x01 \x01(\v2\x1b.spex.types.v1.ConsequencesR\fconsequences\x12E\n" +
+	"\x10last_stored_time\x18\xe8\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x0elastStoredTime\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
@@ -8996,13 +9414,21 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05lines\x18\x06 \x03(\v2\x12.spex.v1.GraphLineR\x05lines\x12\x14\n" +
 	"\x05total\x18\a \x01(\rR\x05total\x12\x14\n" +
 	"\x05shown\x18\b \x01(\rR\x05shown\x12\x14\n" +
-	"\x05share\x18\t \x01(\x01R\x05share\"\xa1\x01\n" +
+	"\x05share\x18\t \x01(\x01R\x05share\"\xda\x01\n" +
 	"\x16ListDeviationsResponse\x126\n" +
 	"\n" +
 	"deviations\x18\x01 \x03(\v2\x16.spex.v1.DeviationInfoR\n" +
 	"deviations\x121\n" +
 	"\bfailures\x18\x02 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12\x1c\n" +
-	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"1\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x127\n" +
+	"\boverflow\x18\xe6\x01 \x03(\v2\x1a.spex.v1.DeviationOverflowR\boverflow\"\xf4\x01\n" +
+	"\x11DeviationOverflow\x12\x12\n" +
+	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
+	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12\x14\n" +
+	"\x05steps\x18\x03 \x01(\x04R\x05steps\x12'\n" +
+	"\x0fforbidden_steps\x18\x04 \x01(\x04R\x0eforbiddenSteps\x12#\n" +
+	"\runclear_steps\x18\x05 \x01(\x04R\funclearSteps\x12D\n" +
+	"\x10last_stored_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x0elastStoredTime\"1\n" +
 	"\x10GetStatusRequest\x12\x1d\n" +
 	"\n" +
 	"state_hash\x18\x01 \x01(\bR\tstateHash\"\xeb\x04\n" +
@@ -9256,7 +9682,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -9273,343 +9699,363 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*MockInstanceRequest)(nil),          // 12: spex.v1.MockInstanceRequest
 	(*TransitionRequest)(nil),            // 13: spex.v1.TransitionRequest
 	(*HeldStep)(nil),                     // 14: spex.v1.HeldStep
-	(*StepResponse)(nil),                 // 15: spex.v1.StepResponse
-	(*TransitionBatchRequest)(nil),       // 16: spex.v1.TransitionBatchRequest
-	(*TransitionResult)(nil),             // 17: spex.v1.TransitionResult
-	(*TransitionBatchResponse)(nil),      // 18: spex.v1.TransitionBatchResponse
-	(*CallsRequest)(nil),                 // 19: spex.v1.CallsRequest
-	(*Call)(nil),                         // 20: spex.v1.Call
-	(*CallsResponse)(nil),                // 21: spex.v1.CallsResponse
-	(*Answer)(nil),                       // 22: spex.v1.Answer
-	(*Routes)(nil),                       // 23: spex.v1.Routes
-	(*SlotRange)(nil),                    // 24: spex.v1.SlotRange
-	(*GetInstanceRequest)(nil),           // 25: spex.v1.GetInstanceRequest
-	(*Instance)(nil),                     // 26: spex.v1.Instance
-	(*Step)(nil),                         // 27: spex.v1.Step
-	(*GetInstanceResponse)(nil),          // 28: spex.v1.GetInstanceResponse
-	(*GetHistoryRequest)(nil),            // 29: spex.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),           // 30: spex.v1.GetHistoryResponse
-	(*ListInstancesRequest)(nil),         // 31: spex.v1.ListInstancesRequest
-	(*ShardFailure)(nil),                 // 32: spex.v1.ShardFailure
-	(*ListInstancesResponse)(nil),        // 33: spex.v1.ListInstancesResponse
-	(*DeleteInstanceRequest)(nil),        // 34: spex.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 35: spex.v1.DeleteInstanceResponse
-	(*DeleteMatchingRequest)(nil),        // 36: spex.v1.DeleteMatchingRequest
-	(*DeleteMatchingResponse)(nil),       // 37: spex.v1.DeleteMatchingResponse
-	(*ApplySpecificationRequest)(nil),    // 38: spex.v1.ApplySpecificationRequest
-	(*ApplySpecificationResponse)(nil),   // 39: spex.v1.ApplySpecificationResponse
-	(*GetSpecificationRequest)(nil),      // 40: spex.v1.GetSpecificationRequest
-	(*GetSpecificationResponse)(nil),     // 41: spex.v1.GetSpecificationResponse
-	(*ListSpecificationsRequest)(nil),    // 42: spex.v1.ListSpecificationsRequest
-	(*SpecificationInfo)(nil),            // 43: spex.v1.SpecificationInfo
-	(*ListSpecificationsResponse)(nil),   // 44: spex.v1.ListSpecificationsResponse
-	(*DeleteSpecificationRequest)(nil),   // 45: spex.v1.DeleteSpecificationRequest
-	(*DeleteSpecificationResponse)(nil),  // 46: spex.v1.DeleteSpecificationResponse
-	(*ListModelsRequest)(nil),            // 47: spex.v1.ListModelsRequest
-	(*ModelInfo)(nil),                    // 48: spex.v1.ModelInfo
-	(*ListModelsResponse)(nil),           // 49: spex.v1.ListModelsResponse
-	(*GetModelRequest)(nil),              // 50: spex.v1.GetModelRequest
-	(*GetModelResponse)(nil),             // 51: spex.v1.GetModelResponse
-	(*Activity)(nil),                     // 52: spex.v1.Activity
-	(*Frequency)(nil),                    // 53: spex.v1.Frequency
-	(*Coverage)(nil),                     // 54: spex.v1.Coverage
-	(*ImportModelRequest)(nil),           // 55: spex.v1.ImportModelRequest
-	(*Forbidden)(nil),                    // 56: spex.v1.Forbidden
-	(*ImportModelResponse)(nil),          // 57: spex.v1.ImportModelResponse
-	(*SealModelRequest)(nil),             // 58: spex.v1.SealModelRequest
-	(*SealModelResponse)(nil),            // 59: spex.v1.SealModelResponse
-	(*LearnModelRequest)(nil),            // 60: spex.v1.LearnModelRequest
-	(*LearnModelResponse)(nil),           // 61: spex.v1.LearnModelResponse
-	(*ListDeviationsRequest)(nil),        // 62: spex.v1.ListDeviationsRequest
-	(*Occurrence)(nil),                   // 63: spex.v1.Occurrence
-	(*DeviationInfo)(nil),                // 64: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 65: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 66: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 67: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 68: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 69: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 70: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 71: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 72: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 73: spex.v1.ListModelHistoryResponse
-	(*GetGraphRequest)(nil),              // 74: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 75: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 76: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 77: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 78: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 79: spex.v1.ListDeviationsResponse
-	(*GetStatusRequest)(nil),             // 80: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 81: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 82: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 83: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 84: spex.v1.GetStatusResponse
-	(*GetVersionRequest)(nil),            // 85: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 86: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 87: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 88: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 89: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 90: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 91: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 92: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 93: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 94: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 95: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 96: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 97: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 98: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 99: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 100: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 101: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 102: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 103: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 104: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 105: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 106: spex.v1.NotificationTest
-	nil,                                  // 107: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 108: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 109: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 110: spex.v1.Instance.MetaEntry
-	(*timestamppb.Timestamp)(nil),        // 111: google.protobuf.Timestamp
-	(v1.Verdict)(0),                      // 112: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 113: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 114: spex.types.v1.RunViolation
-	(*v1.ErrorDetail)(nil),               // 115: spex.types.v1.ErrorDetail
-	(v1.ModelMode)(0),                    // 116: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 117: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 118: spex.types.v1.Transition
-	(*v1.JointJudgement)(nil),            // 119: spex.types.v1.JointJudgement
-	(v1.ModelEventKind)(0),               // 120: spex.types.v1.ModelEventKind
-	(*durationpb.Duration)(nil),          // 121: google.protobuf.Duration
-	(*v1.Space)(nil),                     // 122: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 123: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 124: spex.types.v1.Notifications
+	(*LostStep)(nil),                     // 15: spex.v1.LostStep
+	(*StepResponse)(nil),                 // 16: spex.v1.StepResponse
+	(*TransitionBatchRequest)(nil),       // 17: spex.v1.TransitionBatchRequest
+	(*TransitionResult)(nil),             // 18: spex.v1.TransitionResult
+	(*TransitionBatchResponse)(nil),      // 19: spex.v1.TransitionBatchResponse
+	(*CallsRequest)(nil),                 // 20: spex.v1.CallsRequest
+	(*Call)(nil),                         // 21: spex.v1.Call
+	(*CallsResponse)(nil),                // 22: spex.v1.CallsResponse
+	(*Answer)(nil),                       // 23: spex.v1.Answer
+	(*Routes)(nil),                       // 24: spex.v1.Routes
+	(*SlotRange)(nil),                    // 25: spex.v1.SlotRange
+	(*GetInstanceRequest)(nil),           // 26: spex.v1.GetInstanceRequest
+	(*Instance)(nil),                     // 27: spex.v1.Instance
+	(*Step)(nil),                         // 28: spex.v1.Step
+	(*GetInstanceResponse)(nil),          // 29: spex.v1.GetInstanceResponse
+	(*GetHistoryRequest)(nil),            // 30: spex.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),           // 31: spex.v1.GetHistoryResponse
+	(*ListInstancesRequest)(nil),         // 32: spex.v1.ListInstancesRequest
+	(*ShardFailure)(nil),                 // 33: spex.v1.ShardFailure
+	(*ListInstancesResponse)(nil),        // 34: spex.v1.ListInstancesResponse
+	(*DeleteInstanceRequest)(nil),        // 35: spex.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 36: spex.v1.DeleteInstanceResponse
+	(*DeleteMatchingRequest)(nil),        // 37: spex.v1.DeleteMatchingRequest
+	(*DeleteMatchingResponse)(nil),       // 38: spex.v1.DeleteMatchingResponse
+	(*ApplySpecificationRequest)(nil),    // 39: spex.v1.ApplySpecificationRequest
+	(*ApplySpecificationResponse)(nil),   // 40: spex.v1.ApplySpecificationResponse
+	(*GetSpecificationRequest)(nil),      // 41: spex.v1.GetSpecificationRequest
+	(*GetSpecificationResponse)(nil),     // 42: spex.v1.GetSpecificationResponse
+	(*ListSpecificationsRequest)(nil),    // 43: spex.v1.ListSpecificationsRequest
+	(*SpecificationInfo)(nil),            // 44: spex.v1.SpecificationInfo
+	(*ListSpecificationsResponse)(nil),   // 45: spex.v1.ListSpecificationsResponse
+	(*DeleteSpecificationRequest)(nil),   // 46: spex.v1.DeleteSpecificationRequest
+	(*DeleteSpecificationResponse)(nil),  // 47: spex.v1.DeleteSpecificationResponse
+	(*ListModelsRequest)(nil),            // 48: spex.v1.ListModelsRequest
+	(*ModelInfo)(nil),                    // 49: spex.v1.ModelInfo
+	(*ListModelsResponse)(nil),           // 50: spex.v1.ListModelsResponse
+	(*GetModelRequest)(nil),              // 51: spex.v1.GetModelRequest
+	(*GetModelResponse)(nil),             // 52: spex.v1.GetModelResponse
+	(*Activity)(nil),                     // 53: spex.v1.Activity
+	(*Frequency)(nil),                    // 54: spex.v1.Frequency
+	(*Coverage)(nil),                     // 55: spex.v1.Coverage
+	(*ImportModelRequest)(nil),           // 56: spex.v1.ImportModelRequest
+	(*Forbidden)(nil),                    // 57: spex.v1.Forbidden
+	(*ImportModelResponse)(nil),          // 58: spex.v1.ImportModelResponse
+	(*SealModelRequest)(nil),             // 59: spex.v1.SealModelRequest
+	(*SealModelResponse)(nil),            // 60: spex.v1.SealModelResponse
+	(*LearnModelRequest)(nil),            // 61: spex.v1.LearnModelRequest
+	(*LearnModelResponse)(nil),           // 62: spex.v1.LearnModelResponse
+	(*ListDeviationsRequest)(nil),        // 63: spex.v1.ListDeviationsRequest
+	(*Occurrence)(nil),                   // 64: spex.v1.Occurrence
+	(*DeviationInfo)(nil),                // 65: spex.v1.DeviationInfo
+	(*Rejection)(nil),                    // 66: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 67: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 68: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 69: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 70: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 71: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 72: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 73: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 74: spex.v1.ListModelHistoryResponse
+	(*GetGraphRequest)(nil),              // 75: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 76: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 77: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 78: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 79: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 80: spex.v1.ListDeviationsResponse
+	(*DeviationOverflow)(nil),            // 81: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 82: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 83: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 84: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 85: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 86: spex.v1.GetStatusResponse
+	(*GetVersionRequest)(nil),            // 87: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 88: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 89: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 90: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 91: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 92: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 93: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 94: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 95: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 96: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 97: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 98: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 99: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 100: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 101: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 102: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 103: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 104: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 105: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 106: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 107: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 108: spex.v1.NotificationTest
+	nil,                                  // 109: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 110: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 111: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 112: spex.v1.Instance.MetaEntry
+	(*timestamppb.Timestamp)(nil),        // 113: google.protobuf.Timestamp
+	(v1.LossReason)(0),                   // 114: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 115: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 116: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 117: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 118: spex.types.v1.Origin
+	(*v1.ErrorDetail)(nil),               // 119: spex.types.v1.ErrorDetail
+	(v1.ModelMode)(0),                    // 120: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 121: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 122: spex.types.v1.Transition
+	(*v1.JointJudgement)(nil),            // 123: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 124: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 125: spex.types.v1.ModelEventKind
+	(*durationpb.Duration)(nil),          // 126: google.protobuf.Duration
+	(*v1.Space)(nil),                     // 127: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 128: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 129: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	107, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	111, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	108, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	111, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	111, // 4: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	111, // 5: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	111, // 6: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	112, // 7: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	113, // 8: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	114, // 9: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	109, // 10: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	27,  // 11: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
-	14,  // 12: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	13,  // 13: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
-	15,  // 14: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	115, // 15: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	17,  // 16: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	20,  // 17: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 18: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 19: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	16,  // 20: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	34,  // 21: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	22,  // 22: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	23,  // 23: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	15,  // 24: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	115, // 25: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	18,  // 26: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	35,  // 27: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	24,  // 28: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 29: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	110, // 30: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	111, // 31: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	111, // 32: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	111, // 33: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	114, // 34: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	111, // 35: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	111, // 36: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	111, // 37: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	111, // 38: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	112, // 39: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	113, // 40: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	114, // 41: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	26,  // 42: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 43: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 44: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	0,   // 45: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	26,  // 46: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	27,  // 47: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 48: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 49: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	0,   // 50: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 51: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	115, // 52: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	26,  // 53: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	32,  // 54: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 55: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	32,  // 56: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	116, // 57: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	117, // 58: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	118, // 59: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	118, // 60: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	2,   // 61: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	111, // 62: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	48,  // 63: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	43,  // 64: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	116, // 65: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	48,  // 66: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	32,  // 67: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	48,  // 68: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	118, // 69: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	52,  // 70: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	54,  // 71: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	32,  // 72: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	111, // 73: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	111, // 74: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	53,  // 75: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	53,  // 76: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	111, // 77: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	118, // 78: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	118, // 79: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 80: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	56,  // 81: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 82: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	48,  // 83: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	118, // 84: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	56,  // 85: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	48,  // 86: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	118, // 87: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	48,  // 88: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 89: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	118, // 90: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 91: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	111, // 92: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	118, // 93: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	112, // 94: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	111, // 95: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	111, // 96: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	119, // 97: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	65,  // 98: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	114, // 99: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	63,  // 100: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	52,  // 101: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	111, // 102: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	111, // 103: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	111, // 104: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	118, // 105: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	111, // 106: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	48,  // 107: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	67,  // 108: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	67,  // 109: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	118, // 110: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	48,  // 111: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	120, // 112: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	111, // 113: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	111, // 114: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	111, // 115: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	118, // 116: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	48,  // 117: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	72,  // 118: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 119: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	118, // 120: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 121: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	77,  // 122: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	75,  // 123: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	76,  // 124: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	64,  // 125: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	32,  // 126: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	121, // 127: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	122, // 128: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	123, // 129: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 130: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	124, // 131: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	82,  // 132: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	81,  // 133: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	83,  // 134: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	83,  // 135: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	121, // 136: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	87,  // 137: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	87,  // 138: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	121, // 139: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	87,  // 140: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 141: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	121, // 142: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	92,  // 143: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	92,  // 144: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	92,  // 145: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	93,  // 146: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	7,   // 147: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	121, // 148: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	106, // 149: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 150: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 151: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	16,  // 152: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 153: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	25,  // 154: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	29,  // 155: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	31,  // 156: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	34,  // 157: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 158: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	36,  // 159: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	19,  // 160: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	38,  // 161: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	40,  // 162: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	42,  // 163: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	45,  // 164: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	47,  // 165: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	50,  // 166: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	55,  // 167: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	58,  // 168: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	60,  // 169: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	62,  // 170: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	66,  // 171: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	69,  // 172: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	71,  // 173: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	74,  // 174: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	80,  // 175: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	85,  // 176: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	88,  // 177: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	90,  // 178: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	94,  // 179: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	96,  // 180: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	98,  // 181: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	100, // 182: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	102, // 183: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	104, // 184: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	15,  // 185: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	15,  // 186: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	18,  // 187: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	17,  // 188: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	28,  // 189: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	30,  // 190: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	33,  // 191: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	35,  // 192: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	15,  // 193: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	37,  // 194: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	21,  // 195: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	39,  // 196: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	41,  // 197: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	44,  // 198: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	46,  // 199: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	49,  // 200: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	51,  // 201: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	57,  // 202: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	59,  // 203: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	61,  // 204: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	79,  // 205: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	68,  // 206: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	70,  // 207: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	73,  // 208: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	78,  // 209: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	84,  // 210: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	86,  // 211: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	89,  // 212: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	91,  // 213: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	95,  // 214: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	97,  // 215: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	99,  // 216: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	101, // 217: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	103, // 218: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	105, // 219: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	185, // [185:220] is the sub-list for method output_type
-	150, // [150:185] is the sub-list for method input_type
-	150, // [150:150] is the sub-list for extension type_name
-	150, // [150:150] is the sub-list for extension extendee
-	0,   // [0:150] is the sub-list for field type_name
+	109, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	113, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	110, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	113, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	113, // 4: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	113, // 5: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	113, // 6: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	113, // 7: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	113, // 8: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	113, // 9: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	114, // 10: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	115, // 11: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	116, // 12: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	117, // 13: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	111, // 14: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	28,  // 15: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	14,  // 16: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
+	118, // 17: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	13,  // 18: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
+	16,  // 19: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	119, // 20: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	18,  // 21: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	21,  // 22: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 23: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 24: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 25: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	35,  // 26: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	23,  // 27: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	24,  // 28: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 29: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	119, // 30: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	19,  // 31: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	36,  // 32: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	25,  // 33: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 34: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	112, // 35: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	113, // 36: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	113, // 37: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	113, // 38: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	117, // 39: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	113, // 40: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	113, // 41: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	113, // 42: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	113, // 43: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	115, // 44: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	116, // 45: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	117, // 46: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	118, // 47: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	27,  // 48: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 49: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 50: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 51: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 52: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	27,  // 53: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	28,  // 54: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 55: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 56: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 57: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 58: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 59: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	119, // 60: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	27,  // 61: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	33,  // 62: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 63: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	33,  // 64: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	120, // 65: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	121, // 66: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	122, // 67: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	122, // 68: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	122, // 69: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	122, // 70: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 71: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	113, // 72: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	49,  // 73: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	44,  // 74: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	120, // 75: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	49,  // 76: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	33,  // 77: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	49,  // 78: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	122, // 79: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	53,  // 80: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	55,  // 81: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	33,  // 82: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	113, // 83: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	113, // 84: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	54,  // 85: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	54,  // 86: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	113, // 87: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	122, // 88: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	122, // 89: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 90: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	57,  // 91: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 92: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	49,  // 93: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	122, // 94: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	57,  // 95: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	49,  // 96: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	122, // 97: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	49,  // 98: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 99: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	122, // 100: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 101: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	113, // 102: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	113, // 103: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	122, // 104: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	115, // 105: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	113, // 106: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	113, // 107: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	123, // 108: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	66,  // 109: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	117, // 110: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	64,  // 111: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	53,  // 112: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	113, // 113: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	113, // 114: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	124, // 115: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	113, // 116: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	113, // 117: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	122, // 118: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	113, // 119: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	49,  // 120: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	68,  // 121: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	68,  // 122: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	122, // 123: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	49,  // 124: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	125, // 125: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	113, // 126: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	113, // 127: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	113, // 128: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	122, // 129: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	49,  // 130: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	73,  // 131: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 132: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	122, // 133: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 134: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	78,  // 135: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	76,  // 136: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	77,  // 137: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	65,  // 138: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	33,  // 139: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	81,  // 140: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	113, // 141: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	126, // 142: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	127, // 143: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	128, // 144: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 145: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	129, // 146: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	84,  // 147: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	83,  // 148: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	85,  // 149: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	85,  // 150: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	126, // 151: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	89,  // 152: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	89,  // 153: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	126, // 154: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	89,  // 155: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 156: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	126, // 157: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	94,  // 158: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	94,  // 159: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	94,  // 160: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	95,  // 161: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	7,   // 162: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	126, // 163: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	108, // 164: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 165: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 166: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 167: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 168: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 169: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	30,  // 170: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	32,  // 171: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	35,  // 172: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 173: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	37,  // 174: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 175: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	39,  // 176: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	41,  // 177: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	43,  // 178: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	46,  // 179: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	48,  // 180: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	51,  // 181: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	56,  // 182: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	59,  // 183: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	61,  // 184: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	63,  // 185: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	67,  // 186: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	70,  // 187: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	72,  // 188: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	75,  // 189: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	82,  // 190: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	87,  // 191: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	90,  // 192: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	92,  // 193: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	96,  // 194: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	98,  // 195: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	100, // 196: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	102, // 197: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	104, // 198: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	106, // 199: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 200: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 201: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 202: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 203: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	29,  // 204: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	31,  // 205: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	34,  // 206: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	36,  // 207: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 208: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	38,  // 209: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 210: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	40,  // 211: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	42,  // 212: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	45,  // 213: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	47,  // 214: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	50,  // 215: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	52,  // 216: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	58,  // 217: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	60,  // 218: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	62,  // 219: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	80,  // 220: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	69,  // 221: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	71,  // 222: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	74,  // 223: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	79,  // 224: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	86,  // 225: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	88,  // 226: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	91,  // 227: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	93,  // 228: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	97,  // 229: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	99,  // 230: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	101, // 231: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	103, // 232: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	105, // 233: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	107, // 234: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	200, // [200:235] is the sub-list for method output_type
+	165, // [165:200] is the sub-list for method input_type
+	165, // [165:165] is the sub-list for extension type_name
+	165, // [165:165] is the sub-list for extension extendee
+	0,   // [0:165] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -9617,34 +10063,34 @@ func file_spex_v1_spex_proto_init() {
 	if File_spex_v1_spex_proto != nil {
 		return
 	}
-	file_spex_v1_spex_proto_msgTypes[7].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[8].OneofWrappers = []any{
 		(*TransitionResult_Response)(nil),
 		(*TransitionResult_Error)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[10].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[11].OneofWrappers = []any{
 		(*Call_Transition)(nil),
 		(*Call_Init)(nil),
 		(*Call_Batch)(nil),
 		(*Call_Delete)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[12].OneofWrappers = []any{
+	file_spex_v1_spex_proto_msgTypes[13].OneofWrappers = []any{
 		(*Answer_Step)(nil),
 		(*Answer_Error)(nil),
 		(*Answer_Batch)(nil),
 		(*Answer_Delete)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[38].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[58].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[73].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[80].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[88].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[39].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[59].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[75].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[82].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[90].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   101,
+			NumMessages:   103,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

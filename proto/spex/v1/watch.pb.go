@@ -290,7 +290,18 @@ type Report struct {
 	// field instance names the first instance that took the transition.
 	Joint *v1.JointJudgement `protobuf:"bytes,110,opt,name=joint,proto3" json:"joint,omitempty"`
 	// For a deviation: the model had not seen the step, and the specification allows it.
-	Allowed       bool `protobuf:"varint,100,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Allowed bool `protobuf:"varint,100,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	// For DEVIATION, RUN_VIOLATION and JOINT_DEVIATION; see StepResponse.
+	Conformance string `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	// For these kinds, and for LOST_STEP.
+	Explanation string     `protobuf:"bytes,231,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	Origin      *v1.Origin `protobuf:"bytes,232,opt,name=origin,proto3" json:"origin,omitempty"`
+	// When the step happened according to its program; unset if it gave no time.
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,233,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	// For RUN_VIOLATION: the step also has a report of the kind DEVIATION. Skip this one to count steps.
+	AlsoDeviation bool `protobuf:"varint,234,opt,name=also_deviation,json=alsoDeviation,proto3" json:"also_deviation,omitempty"`
+	// For LOST_STEP.
+	LossReason    v1.LossReason `protobuf:"varint,235,opt,name=loss_reason,json=lossReason,proto3,enum=spex.types.v1.LossReason" json:"loss_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -472,6 +483,48 @@ func (x *Report) GetAllowed() bool {
 	return false
 }
 
+func (x *Report) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *Report) GetExplanation() string {
+	if x != nil {
+		return x.Explanation
+	}
+	return ""
+}
+
+func (x *Report) GetOrigin() *v1.Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *Report) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EventTime
+	}
+	return nil
+}
+
+func (x *Report) GetAlsoDeviation() bool {
+	if x != nil {
+		return x.AlsoDeviation
+	}
+	return false
+}
+
+func (x *Report) GetLossReason() v1.LossReason {
+	if x != nil {
+		return x.LossReason
+	}
+	return v1.LossReason(0)
+}
+
 // ReportGap states that a shard no longer has some reports that the filters might have matched.
 type ReportGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -565,7 +618,7 @@ const file_spex_v1_watch_proto_rawDesc = "" +
 	"\areports\x18\x01 \x03(\v2\x0f.spex.v1.ReportR\areports\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12&\n" +
 	"\x04gaps\x18\x03 \x03(\v2\x12.spex.v1.ReportGapR\x04gaps\x121\n" +
-	"\bfailures\x18\x04 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\x96\x06\n" +
+	"\bfailures\x18\x04 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\xad\b\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12-\n" +
@@ -591,7 +644,15 @@ const file_spex_v1_watch_proto_rawDesc = "" +
 	"\x06cursor\x18\x12 \x01(\tR\x06cursor\x12@\n" +
 	"\rrun_violation\x18< \x01(\v2\x1b.spex.types.v1.RunViolationR\frunViolation\x123\n" +
 	"\x05joint\x18n \x01(\v2\x1d.spex.types.v1.JointJudgementR\x05joint\x12\x18\n" +
-	"\aallowed\x18d \x01(\bR\aallowed\"\x8c\x01\n" +
+	"\aallowed\x18d \x01(\bR\aallowed\x12!\n" +
+	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12!\n" +
+	"\vexplanation\x18\xe7\x01 \x01(\tR\vexplanation\x12.\n" +
+	"\x06origin\x18\xe8\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12:\n" +
+	"\n" +
+	"event_time\x18\xe9\x01 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12&\n" +
+	"\x0ealso_deviation\x18\xea\x01 \x01(\bR\ralsoDeviation\x12;\n" +
+	"\vloss_reason\x18\xeb\x01 \x01(\x0e2\x19.spex.types.v1.LossReasonR\n" +
+	"lossReason\"\x8c\x01\n" +
 	"\tReportGap\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x19\n" +
 	"\bafter_id\x18\x02 \x01(\x04R\aafterId\x12\x1d\n" +
@@ -630,6 +691,8 @@ var file_spex_v1_watch_proto_goTypes = []any{
 	(v1.ModelMode)(0),             // 11: spex.types.v1.ModelMode
 	(*v1.RunViolation)(nil),       // 12: spex.types.v1.RunViolation
 	(*v1.JointJudgement)(nil),     // 13: spex.types.v1.JointJudgement
+	(*v1.Origin)(nil),             // 14: spex.types.v1.Origin
+	(v1.LossReason)(0),            // 15: spex.types.v1.LossReason
 }
 var file_spex_v1_watch_proto_depIdxs = []int32{
 	5,  // 0: spex.v1.WatchRequest.kinds:type_name -> spex.types.v1.ReportKind
@@ -646,14 +709,17 @@ var file_spex_v1_watch_proto_depIdxs = []int32{
 	8,  // 11: spex.v1.Report.deadline:type_name -> google.protobuf.Timestamp
 	12, // 12: spex.v1.Report.run_violation:type_name -> spex.types.v1.RunViolation
 	13, // 13: spex.v1.Report.joint:type_name -> spex.types.v1.JointJudgement
-	5,  // 14: spex.v1.ReportGap.kinds:type_name -> spex.types.v1.ReportKind
-	1,  // 15: spex.v1.WatchService.Watch:input_type -> spex.v1.WatchRequest
-	2,  // 16: spex.v1.WatchService.Watch:output_type -> spex.v1.WatchResponse
-	16, // [16:17] is the sub-list for method output_type
-	15, // [15:16] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	14, // 14: spex.v1.Report.origin:type_name -> spex.types.v1.Origin
+	8,  // 15: spex.v1.Report.event_time:type_name -> google.protobuf.Timestamp
+	15, // 16: spex.v1.Report.loss_reason:type_name -> spex.types.v1.LossReason
+	5,  // 17: spex.v1.ReportGap.kinds:type_name -> spex.types.v1.ReportKind
+	1,  // 18: spex.v1.WatchService.Watch:input_type -> spex.v1.WatchRequest
+	2,  // 19: spex.v1.WatchService.Watch:output_type -> spex.v1.WatchResponse
+	19, // [19:20] is the sub-list for method output_type
+	18, // [18:19] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_watch_proto_init() }

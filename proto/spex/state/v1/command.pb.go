@@ -1398,7 +1398,9 @@ type Step struct {
 	Specs []string `protobuf:"bytes,200,rep,name=specs,proto3" json:"specs,omitempty"`
 	// The request whose step must have the sequence number before this one: a batch has both, and if the
 	// earlier step fails because another client has taken its place, the later one must fail too.
-	Behind        string `protobuf:"bytes,210,opt,name=behind,proto3" json:"behind,omitempty"`
+	Behind string `protobuf:"bytes,210,opt,name=behind,proto3" json:"behind,omitempty"`
+	// The hash of the body of that request, 0 for any: the other client may have used the same id.
+	BehindHash    uint64 `protobuf:"varint,230,opt,name=behind_hash,json=behindHash,proto3" json:"behind_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1501,6 +1503,13 @@ func (x *Step) GetBehind() string {
 		return x.Behind
 	}
 	return ""
+}
+
+func (x *Step) GetBehindHash() uint64 {
+	if x != nil {
+		return x.BehindHash
+	}
+	return 0
 }
 
 // EndHold ends the wait of the held steps of an identifier whose time to wait has
@@ -2073,7 +2082,9 @@ type ModelContent struct {
 	FromVersion uint64                 `protobuf:"varint,2,opt,name=from_version,json=fromVersion,proto3" json:"from_version,omitempty"`
 	Transitions []*VersionedTransition `protobuf:"bytes,3,rep,name=transitions,proto3" json:"transitions,omitempty"`
 	// The model has these transitions and no others. Set if transitions were removed.
-	Complete      bool `protobuf:"varint,70,opt,name=complete,proto3" json:"complete,omitempty"`
+	Complete bool `protobuf:"varint,70,opt,name=complete,proto3" json:"complete,omitempty"`
+	// All transitions of the model that somebody has accepted. Within a version they only become more.
+	Accepted      []*v1.Transition `protobuf:"bytes,230,rep,name=accepted,proto3" json:"accepted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2134,6 +2145,13 @@ func (x *ModelContent) GetComplete() bool {
 		return x.Complete
 	}
 	return false
+}
+
+func (x *ModelContent) GetAccepted() []*v1.Transition {
+	if x != nil {
+		return x.Accepted
+	}
+	return nil
 }
 
 // SpecificationContent is the payload of InstallSpecification.
@@ -3882,8 +3900,10 @@ type Introduction struct {
 	Specification *v1.Specification      `protobuf:"bytes,1,opt,name=specification,proto3" json:"specification,omitempty"`
 	// A new version adopts the transitions in taken_over from the model of from_version;
 	// 0 means none. The new model is sealed if that model is.
-	FromVersion   uint64           `protobuf:"varint,2,opt,name=from_version,json=fromVersion,proto3" json:"from_version,omitempty"`
-	TakenOver     []*v1.Transition `protobuf:"bytes,3,rep,name=taken_over,json=takenOver,proto3" json:"taken_over,omitempty"`
+	FromVersion uint64           `protobuf:"varint,2,opt,name=from_version,json=fromVersion,proto3" json:"from_version,omitempty"`
+	TakenOver   []*v1.Transition `protobuf:"bytes,3,rep,name=taken_over,json=takenOver,proto3" json:"taken_over,omitempty"`
+	// The acceptances of from_version that hold in the new version too.
+	Accepted      []*v1.Transition `protobuf:"bytes,230,rep,name=accepted,proto3" json:"accepted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3935,6 +3955,13 @@ func (x *Introduction) GetFromVersion() uint64 {
 func (x *Introduction) GetTakenOver() []*v1.Transition {
 	if x != nil {
 		return x.TakenOver
+	}
+	return nil
+}
+
+func (x *Introduction) GetAccepted() []*v1.Transition {
+	if x != nil {
+		return x.Accepted
 	}
 	return nil
 }
@@ -5380,7 +5407,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\arefused\x18\b \x01(\tR\arefused\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcb\x02\n" +
 	"\x04Step\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x19\n" +
@@ -5393,7 +5420,9 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vincarnation\x18\a \x01(\x04R\vincarnation\x12\x15\n" +
 	"\x05after\x18\xb4\x01 \x03(\tR\x05after\x12\x15\n" +
 	"\x05specs\x18\xc8\x01 \x03(\tR\x05specs\x12\x17\n" +
-	"\x06behind\x18\xd2\x01 \x01(\tR\x06behind\"/\n" +
+	"\x06behind\x18\xd2\x01 \x01(\tR\x06behind\x12 \n" +
+	"\vbehind_hash\x18\xe6\x01 \x01(\x04R\n" +
+	"behindHash\"/\n" +
 	"\aEndHold\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\"\xc5\x02\n" +
 	"\fMockInstance\x12$\n" +
@@ -5436,12 +5465,13 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"transition\x18\x01 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
 	"transition\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12'\n" +
-	"\x0fremoved_version\x18F \x01(\x04R\x0eremovedVersion\"\xad\x01\n" +
+	"\x0fremoved_version\x18F \x01(\x04R\x0eremovedVersion\"\xe5\x01\n" +
 	"\fModelContent\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12!\n" +
 	"\ffrom_version\x18\x02 \x01(\x04R\vfromVersion\x12D\n" +
 	"\vtransitions\x18\x03 \x03(\v2\".spex.state.v1.VersionedTransitionR\vtransitions\x12\x1a\n" +
-	"\bcomplete\x18F \x01(\bR\bcomplete\"\xf8\x01\n" +
+	"\bcomplete\x18F \x01(\bR\bcomplete\x126\n" +
+	"\baccepted\x18\xe6\x01 \x03(\v2\x19.spex.types.v1.TransitionR\baccepted\"\xf8\x01\n" +
 	"\x14SpecificationContent\x12B\n" +
 	"\rspecification\x18\x01 \x01(\v2\x1c.spex.types.v1.SpecificationR\rspecification\x121\n" +
 	"\x05model\x18\x02 \x01(\v2\x1b.spex.state.v1.ModelContentR\x05model\x12$\n" +
@@ -5573,12 +5603,13 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x16IntroduceSpecification\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x120\n" +
-	"\apayload\x18\x03 \x01(\v2\x16.spex.state.v1.PayloadR\apayload\"\xaf\x01\n" +
+	"\apayload\x18\x03 \x01(\v2\x16.spex.state.v1.PayloadR\apayload\"\xe7\x01\n" +
 	"\fIntroduction\x12B\n" +
 	"\rspecification\x18\x01 \x01(\v2\x1c.spex.types.v1.SpecificationR\rspecification\x12!\n" +
 	"\ffrom_version\x18\x02 \x01(\x04R\vfromVersion\x128\n" +
 	"\n" +
-	"taken_over\x18\x03 \x03(\v2\x19.spex.types.v1.TransitionR\ttakenOver\"G\n" +
+	"taken_over\x18\x03 \x03(\v2\x19.spex.types.v1.TransitionR\ttakenOver\x126\n" +
+	"\baccepted\x18\xe6\x01 \x03(\v2\x19.spex.types.v1.TransitionR\baccepted\"G\n" +
 	"\x13DeleteSpecification\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"q\n" +
@@ -5849,64 +5880,66 @@ var file_spex_state_v1_command_proto_depIdxs = []int32{
 	7,   // 58: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
 	72,  // 59: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
 	18,  // 60: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	73,  // 61: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	19,  // 62: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	21,  // 63: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	22,  // 64: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	17,  // 65: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 66: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	74,  // 67: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	17,  // 68: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 69: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	17,  // 70: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 71: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	17,  // 72: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	17,  // 73: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 74: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	30,  // 75: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	75,  // 76: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	12,  // 77: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	36,  // 78: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	37,  // 79: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	35,  // 80: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	32,  // 81: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	17,  // 82: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	36,  // 83: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 84: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	6,   // 85: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	6,   // 86: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	73,  // 87: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	72,  // 88: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	6,   // 89: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	72,  // 90: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	72,  // 91: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	72,  // 92: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	17,  // 93: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 94: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	17,  // 95: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 96: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	17,  // 97: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	17,  // 98: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 99: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	17,  // 100: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 101: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	29,  // 102: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	58,  // 103: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	17,  // 104: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	17,  // 105: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	17,  // 106: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 107: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	76,  // 108: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	77,  // 109: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	60,  // 110: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 111: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	32,  // 112: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	6,   // 113: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	114, // [114:114] is the sub-list for method output_type
-	114, // [114:114] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	72,  // 61: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	73,  // 62: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	19,  // 63: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	21,  // 64: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	22,  // 65: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	17,  // 66: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	6,   // 67: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	74,  // 68: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	17,  // 69: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	6,   // 70: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	17,  // 71: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 72: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	17,  // 73: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	17,  // 74: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 75: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	30,  // 76: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	75,  // 77: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	12,  // 78: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	36,  // 79: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	37,  // 80: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	35,  // 81: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	32,  // 82: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	17,  // 83: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	36,  // 84: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 85: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	6,   // 86: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	6,   // 87: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	73,  // 88: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	72,  // 89: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	72,  // 90: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	6,   // 91: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	72,  // 92: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	72,  // 93: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	72,  // 94: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	17,  // 95: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 96: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	17,  // 97: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 98: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	17,  // 99: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	17,  // 100: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 101: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	17,  // 102: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	6,   // 103: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	29,  // 104: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	58,  // 105: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	17,  // 106: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	17,  // 107: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	17,  // 108: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 109: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	76,  // 110: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	77,  // 111: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	60,  // 112: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 113: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	32,  // 114: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	6,   // 115: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	116, // [116:116] is the sub-list for method output_type
+	116, // [116:116] is the sub-list for method input_type
+	116, // [116:116] is the sub-list for extension type_name
+	116, // [116:116] is the sub-list for extension extendee
+	0,   // [0:116] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }

@@ -29,6 +29,7 @@ const (
 	ModelRecord_SET_MODEL       ModelRecord_Set = 1
 	ModelRecord_SET_LEARNED     ModelRecord_Set = 2
 	ModelRecord_SET_PENDING     ModelRecord_Set = 3
+	ModelRecord_SET_ACCEPTED    ModelRecord_Set = 4
 )
 
 // Enum value maps for ModelRecord_Set.
@@ -38,12 +39,14 @@ var (
 		1: "SET_MODEL",
 		2: "SET_LEARNED",
 		3: "SET_PENDING",
+		4: "SET_ACCEPTED",
 	}
 	ModelRecord_Set_value = map[string]int32{
 		"SET_UNSPECIFIED": 0,
 		"SET_MODEL":       1,
 		"SET_LEARNED":     2,
 		"SET_PENDING":     3,
+		"SET_ACCEPTED":    4,
 	}
 )
 
@@ -71,7 +74,7 @@ func (x ModelRecord_Set) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ModelRecord_Set.Descriptor instead.
 func (ModelRecord_Set) EnumDescriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{5, 0}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{6, 0}
 }
 
 // Record is one length-prefixed element of a snapshot. Records have a fixed order, so
@@ -530,10 +533,13 @@ type ShardHeader struct {
 	// nanoseconds, together with their tombstones.
 	ForgottenThrough int64 `protobuf:"varint,112,opt,name=forgotten_through,json=forgottenThrough,proto3" json:"forgotten_through,omitempty"`
 	// The newest restore of a backup that the shard follows, and when it ended here, unix nanoseconds.
-	Restore       *Restore `protobuf:"bytes,300,opt,name=restore,proto3" json:"restore,omitempty"`
-	RestoredAt    int64    `protobuf:"varint,301,opt,name=restored_at,json=restoredAt,proto3" json:"restored_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Restore    *Restore `protobuf:"bytes,300,opt,name=restore,proto3" json:"restore,omitempty"`
+	RestoredAt int64    `protobuf:"varint,301,opt,name=restored_at,json=restoredAt,proto3" json:"restored_at,omitempty"`
+	// Whether timeouts are a class of reports of their own, and the newest one that was dropped.
+	TimeoutsApart      bool   `protobuf:"varint,230,opt,name=timeouts_apart,json=timeoutsApart,proto3" json:"timeouts_apart,omitempty"`
+	LostTimeoutReports uint64 `protobuf:"varint,231,opt,name=lost_timeout_reports,json=lostTimeoutReports,proto3" json:"lost_timeout_reports,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ShardHeader) Reset() {
@@ -653,6 +659,20 @@ func (x *ShardHeader) GetRestore() *Restore {
 func (x *ShardHeader) GetRestoredAt() int64 {
 	if x != nil {
 		return x.RestoredAt
+	}
+	return 0
+}
+
+func (x *ShardHeader) GetTimeoutsApart() bool {
+	if x != nil {
+		return x.TimeoutsApart
+	}
+	return false
+}
+
+func (x *ShardHeader) GetLostTimeoutReports() uint64 {
+	if x != nil {
+		return x.LostTimeoutReports
 	}
 	return 0
 }
@@ -910,7 +930,8 @@ type SpecRecord struct {
 	PendingVersion uint64                 `protobuf:"varint,6,opt,name=pending_version,json=pendingVersion,proto3" json:"pending_version,omitempty"`
 	FrontierTable  *FrontierTable         `protobuf:"bytes,60,opt,name=frontier_table,json=frontierTable,proto3" json:"frontier_table,omitempty"`
 	// When the version was dropped, unix nanoseconds; 0 if it was not.
-	DroppedAt     int64 `protobuf:"varint,110,opt,name=dropped_at,json=droppedAt,proto3" json:"dropped_at,omitempty"`
+	DroppedAt     int64           `protobuf:"varint,110,opt,name=dropped_at,json=droppedAt,proto3" json:"dropped_at,omitempty"`
+	Overflow      *OverflowRecord `protobuf:"bytes,230,opt,name=overflow,proto3" json:"overflow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1001,6 +1022,83 @@ func (x *SpecRecord) GetDroppedAt() int64 {
 	return 0
 }
 
+func (x *SpecRecord) GetOverflow() *OverflowRecord {
+	if x != nil {
+		return x.Overflow
+	}
+	return nil
+}
+
+// OverflowRecord counts the steps of the deviations that had to make room for others.
+type OverflowRecord struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Steps          uint64                 `protobuf:"varint,1,opt,name=steps,proto3" json:"steps,omitempty"`
+	ForbiddenSteps uint64                 `protobuf:"varint,2,opt,name=forbidden_steps,json=forbiddenSteps,proto3" json:"forbidden_steps,omitempty"`
+	UnclearSteps   uint64                 `protobuf:"varint,3,opt,name=unclear_steps,json=unclearSteps,proto3" json:"unclear_steps,omitempty"`
+	// When the newest of them was stored, unix nanoseconds.
+	LastStoredTime int64 `protobuf:"varint,4,opt,name=last_stored_time,json=lastStoredTime,proto3" json:"last_stored_time,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *OverflowRecord) Reset() {
+	*x = OverflowRecord{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverflowRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverflowRecord) ProtoMessage() {}
+
+func (x *OverflowRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverflowRecord.ProtoReflect.Descriptor instead.
+func (*OverflowRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *OverflowRecord) GetSteps() uint64 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *OverflowRecord) GetForbiddenSteps() uint64 {
+	if x != nil {
+		return x.ForbiddenSteps
+	}
+	return 0
+}
+
+func (x *OverflowRecord) GetUnclearSteps() uint64 {
+	if x != nil {
+		return x.UnclearSteps
+	}
+	return 0
+}
+
+func (x *OverflowRecord) GetLastStoredTime() int64 {
+	if x != nil {
+		return x.LastStoredTime
+	}
+	return 0
+}
+
 // ModelRecord has some of the transitions in one set of the specification version that
 // precedes it.
 type ModelRecord struct {
@@ -1013,7 +1111,7 @@ type ModelRecord struct {
 
 func (x *ModelRecord) Reset() {
 	*x = ModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[5]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1123,7 @@ func (x *ModelRecord) String() string {
 func (*ModelRecord) ProtoMessage() {}
 
 func (x *ModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[5]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1136,7 @@ func (x *ModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelRecord.ProtoReflect.Descriptor instead.
 func (*ModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ModelRecord) GetSet() ModelRecord_Set {
@@ -1072,18 +1170,21 @@ type DeviationRecord struct {
 	// judgement with the deviations before it, once the catalog has made it.
 	Order uint64             `protobuf:"varint,60,opt,name=order,proto3" json:"order,omitempty"`
 	Joint *v1.JointJudgement `protobuf:"bytes,61,opt,name=joint,proto3" json:"joint,omitempty"`
-	// Set for a step that a learning model accepted and that proved a run violation.
+	// Set if only the run of an instance proved that the step is forbidden.
 	RunViolation *RunViolationRecord `protobuf:"bytes,140,opt,name=run_violation,json=runViolation,proto3" json:"run_violation,omitempty"`
 	// When the first and the last step happened according to their programs, 0 if unknown.
-	FirstEventTime int64 `protobuf:"varint,210,opt,name=first_event_time,json=firstEventTime,proto3" json:"first_event_time,omitempty"`
-	LastEventTime  int64 `protobuf:"varint,211,opt,name=last_event_time,json=lastEventTime,proto3" json:"last_event_time,omitempty"`
+	FirstEventTime int64            `protobuf:"varint,210,opt,name=first_event_time,json=firstEventTime,proto3" json:"first_event_time,omitempty"`
+	LastEventTime  int64            `protobuf:"varint,211,opt,name=last_event_time,json=lastEventTime,proto3" json:"last_event_time,omitempty"`
+	Consequences   *v1.Consequences `protobuf:"bytes,230,opt,name=consequences,proto3" json:"consequences,omitempty"`
+	// When the newest step or consequence was stored; 0 means last_time.
+	LastStoredTime int64 `protobuf:"varint,231,opt,name=last_stored_time,json=lastStoredTime,proto3" json:"last_stored_time,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DeviationRecord) Reset() {
 	*x = DeviationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1196,7 @@ func (x *DeviationRecord) String() string {
 func (*DeviationRecord) ProtoMessage() {}
 
 func (x *DeviationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1209,7 @@ func (x *DeviationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationRecord.ProtoReflect.Descriptor instead.
 func (*DeviationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeviationRecord) GetTransition() *v1.Transition {
@@ -1216,6 +1317,20 @@ func (x *DeviationRecord) GetLastEventTime() int64 {
 	return 0
 }
 
+func (x *DeviationRecord) GetConsequences() *v1.Consequences {
+	if x != nil {
+		return x.Consequences
+	}
+	return nil
+}
+
+func (x *DeviationRecord) GetLastStoredTime() int64 {
+	if x != nil {
+		return x.LastStoredTime
+	}
+	return 0
+}
+
 // TallyRecord counts the transitions of a specification in all its versions together.
 type TallyRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1229,7 +1344,7 @@ type TallyRecord struct {
 
 func (x *TallyRecord) Reset() {
 	*x = TallyRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1356,7 @@ func (x *TallyRecord) String() string {
 func (*TallyRecord) ProtoMessage() {}
 
 func (x *TallyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1369,7 @@ func (x *TallyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TallyRecord.ProtoReflect.Descriptor instead.
 func (*TallyRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TallyRecord) GetNamespace() string {
@@ -1302,7 +1417,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1429,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1442,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Tally) GetTransition() *v1.Transition {
@@ -1389,7 +1504,7 @@ type MetaEntry struct {
 
 func (x *MetaEntry) Reset() {
 	*x = MetaEntry{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1516,7 @@ func (x *MetaEntry) String() string {
 func (*MetaEntry) ProtoMessage() {}
 
 func (x *MetaEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1529,7 @@ func (x *MetaEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaEntry.ProtoReflect.Descriptor instead.
 func (*MetaEntry) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MetaEntry) GetKey() string {
@@ -1463,15 +1578,18 @@ type InstanceRecord struct {
 	FrontierFrom uint64 `protobuf:"varint,63,opt,name=frontier_from,json=frontierFrom,proto3" json:"frontier_from,omitempty"`
 	// Forgotten requests from fast clocks, ordered by time: the time in the id of each, in Unix
 	// milliseconds, and the hash of the id.
-	AheadTimes    []int64  `protobuf:"varint,70,rep,packed,name=ahead_times,json=aheadTimes,proto3" json:"ahead_times,omitempty"`
-	AheadHashes   []uint64 `protobuf:"fixed64,71,rep,packed,name=ahead_hashes,json=aheadHashes,proto3" json:"ahead_hashes,omitempty"`
+	AheadTimes  []int64  `protobuf:"varint,70,rep,packed,name=ahead_times,json=aheadTimes,proto3" json:"ahead_times,omitempty"`
+	AheadHashes []uint64 `protobuf:"fixed64,71,rep,packed,name=ahead_hashes,json=aheadHashes,proto3" json:"ahead_hashes,omitempty"`
+	// The worst conformance of the steps from feature level 5 on; empty if all were ok.
+	Conformance   string            `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	Lost          []*LostStepRecord `protobuf:"bytes,231,rep,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1601,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1614,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *InstanceRecord) GetKey() *Key {
@@ -1653,6 +1771,107 @@ func (x *InstanceRecord) GetAheadHashes() []uint64 {
 	return nil
 }
 
+func (x *InstanceRecord) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *InstanceRecord) GetLost() []*LostStepRecord {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
+// LostStepRecord is a held step that could not be applied.
+type LostStepRecord struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	RequestId string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// From the state that the instance was in, if there was one, to the state that the step named, if any.
+	Transition *v1.Transition `protobuf:"bytes,2,opt,name=transition,proto3" json:"transition,omitempty"`
+	// Unix nanoseconds: when the step arrived, when it happened, and when it was lost.
+	Time          int64         `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`
+	EventTime     int64         `protobuf:"varint,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	LostTime      int64         `protobuf:"varint,5,opt,name=lost_time,json=lostTime,proto3" json:"lost_time,omitempty"`
+	Reason        v1.LossReason `protobuf:"varint,6,opt,name=reason,proto3,enum=spex.types.v1.LossReason" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostStepRecord) Reset() {
+	*x = LostStepRecord{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostStepRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostStepRecord) ProtoMessage() {}
+
+func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
+func (*LostStepRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *LostStepRecord) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *LostStepRecord) GetTransition() *v1.Transition {
+	if x != nil {
+		return x.Transition
+	}
+	return nil
+}
+
+func (x *LostStepRecord) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *LostStepRecord) GetEventTime() int64 {
+	if x != nil {
+		return x.EventTime
+	}
+	return 0
+}
+
+func (x *LostStepRecord) GetLostTime() int64 {
+	if x != nil {
+		return x.LostTime
+	}
+	return 0
+}
+
+func (x *LostStepRecord) GetReason() v1.LossReason {
+	if x != nil {
+		return x.Reason
+	}
+	return v1.LossReason(0)
+}
+
 // RunViolationRecord has the data that explains a violation at any later time.
 type RunViolationRecord struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -1674,7 +1893,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1905,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1918,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -1766,19 +1985,22 @@ func (x *RunViolationRecord) GetWhileLearning() bool {
 }
 
 type StepRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Transition    *v1.Transition         `protobuf:"bytes,1,opt,name=transition,proto3" json:"transition,omitempty"`
-	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
-	EventTime     int64                  `protobuf:"varint,3,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	Verdict       v1.Verdict             `protobuf:"varint,4,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
-	Judgement     *v1.Judgement          `protobuf:"bytes,5,opt,name=judgement,proto3" json:"judgement,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Transition *v1.Transition         `protobuf:"bytes,1,opt,name=transition,proto3" json:"transition,omitempty"`
+	Time       int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	EventTime  int64                  `protobuf:"varint,3,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	Verdict    v1.Verdict             `protobuf:"varint,4,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
+	Judgement  *v1.Judgement          `protobuf:"bytes,5,opt,name=judgement,proto3" json:"judgement,omitempty"`
+	Origin     *v1.Origin             `protobuf:"bytes,230,opt,name=origin,proto3" json:"origin,omitempty"`
+	// The next step did not come in time.
+	TimedOut      bool `protobuf:"varint,231,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1790,7 +2012,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1803,7 +2025,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -1841,6 +2063,20 @@ func (x *StepRecord) GetJudgement() *v1.Judgement {
 	return nil
 }
 
+func (x *StepRecord) GetOrigin() *v1.Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *StepRecord) GetTimedOut() bool {
+	if x != nil {
+		return x.TimedOut
+	}
+	return false
+}
+
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Steps         []*StepRecord          `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
@@ -1850,7 +2086,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1862,7 +2098,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1875,7 +2111,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -1902,7 +2138,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2150,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2163,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -2002,7 +2238,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +2250,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +2263,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -2056,7 +2292,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2304,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2317,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -2151,7 +2387,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2399,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2412,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -2205,7 +2441,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2217,7 +2453,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2230,7 +2466,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -2274,17 +2510,23 @@ type ReportRecord struct {
 	ModeRevision uint64       `protobuf:"varint,82,opt,name=mode_revision,json=modeRevision,proto3" json:"mode_revision,omitempty"`
 	// The state of the instance at the report.
 	State string `protobuf:"bytes,83,opt,name=state,proto3" json:"state,omitempty"`
-	// For RUN_VIOLATION.
+	// For RUN_VIOLATION, and for a DEVIATION that only the run proves to be forbidden.
 	RunViolation *RunViolationRecord `protobuf:"bytes,60,opt,name=run_violation,json=runViolation,proto3" json:"run_violation,omitempty"`
 	// For JOINT_DEVIATION.
-	Joint         *v1.JointJudgement `protobuf:"bytes,110,opt,name=joint,proto3" json:"joint,omitempty"`
+	Joint *v1.JointJudgement `protobuf:"bytes,110,opt,name=joint,proto3" json:"joint,omitempty"`
+	// For DEVIATION and RUN_VIOLATION; see spex.v1.Report.
+	Origin        *v1.Origin `protobuf:"bytes,230,opt,name=origin,proto3" json:"origin,omitempty"`
+	EventTime     int64      `protobuf:"varint,231,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	AlsoDeviation bool       `protobuf:"varint,232,opt,name=also_deviation,json=alsoDeviation,proto3" json:"also_deviation,omitempty"`
+	// For LOST_STEP.
+	Lost          *LostStepRecord `protobuf:"bytes,233,opt,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2538,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2551,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -2410,6 +2652,34 @@ func (x *ReportRecord) GetJoint() *v1.JointJudgement {
 	return nil
 }
 
+func (x *ReportRecord) GetOrigin() *v1.Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *ReportRecord) GetEventTime() int64 {
+	if x != nil {
+		return x.EventTime
+	}
+	return 0
+}
+
+func (x *ReportRecord) GetAlsoDeviation() bool {
+	if x != nil {
+		return x.AlsoDeviation
+	}
+	return false
+}
+
+func (x *ReportRecord) GetLost() *LostStepRecord {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
 type SpecVersionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -2427,7 +2697,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2709,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2722,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -2521,7 +2791,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2803,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2816,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -2664,7 +2934,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2676,7 +2946,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2689,7 +2959,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -2767,7 +3037,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +3049,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +3062,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -2890,7 +3160,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +3172,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +3185,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -2944,7 +3214,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2956,7 +3226,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2969,7 +3239,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -3020,7 +3290,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05token\x18\xc8\x01 \x01(\v2\x14.spex.state.v1.TokenH\x00R\x05token\x120\n" +
 	"\x06change\x18\xc9\x01 \x01(\v2\x15.spex.state.v1.ChangeH\x00R\x06change\x12*\n" +
 	"\x04note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\x04noteB\x06\n" +
-	"\x04kind\"\x83\x04\n" +
+	"\x04kind\"\xde\x04\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -3039,7 +3309,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x11forgotten_through\x18p \x01(\x03R\x10forgottenThrough\x121\n" +
 	"\arestore\x18\xac\x02 \x01(\v2\x16.spex.state.v1.RestoreR\arestore\x12 \n" +
 	"\vrestored_at\x18\xad\x02 \x01(\x03R\n" +
-	"restoredAt\"\x82\x05\n" +
+	"restoredAt\x12&\n" +
+	"\x0etimeouts_apart\x18\xe6\x01 \x01(\bR\rtimeoutsApart\x121\n" +
+	"\x14lost_timeout_reports\x18\xe7\x01 \x01(\x04R\x12lostTimeoutReports\"\x82\x05\n" +
 	"\rCatalogHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -3065,7 +3337,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\rR\x05index\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04data\"\x81\x03\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\"\xbd\x03\n" +
 	"\n" +
 	"SpecRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
@@ -3076,15 +3348,22 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0fpending_version\x18\x06 \x01(\x04R\x0ependingVersion\x12C\n" +
 	"\x0efrontier_table\x18< \x01(\v2\x1c.spex.state.v1.FrontierTableR\rfrontierTable\x12\x1d\n" +
 	"\n" +
-	"dropped_at\x18n \x01(\x03R\tdroppedAt\"\xd2\x01\n" +
+	"dropped_at\x18n \x01(\x03R\tdroppedAt\x12:\n" +
+	"\boverflow\x18\xe6\x01 \x01(\v2\x1d.spex.state.v1.OverflowRecordR\boverflow\"\x9e\x01\n" +
+	"\x0eOverflowRecord\x12\x14\n" +
+	"\x05steps\x18\x01 \x01(\x04R\x05steps\x12'\n" +
+	"\x0fforbidden_steps\x18\x02 \x01(\x04R\x0eforbiddenSteps\x12#\n" +
+	"\runclear_steps\x18\x03 \x01(\x04R\funclearSteps\x12(\n" +
+	"\x10last_stored_time\x18\x04 \x01(\x03R\x0elastStoredTime\"\xe4\x01\n" +
 	"\vModelRecord\x120\n" +
 	"\x03set\x18\x01 \x01(\x0e2\x1e.spex.state.v1.ModelRecord.SetR\x03set\x12D\n" +
-	"\vtransitions\x18\x02 \x03(\v2\".spex.state.v1.VersionedTransitionR\vtransitions\"K\n" +
+	"\vtransitions\x18\x02 \x03(\v2\".spex.state.v1.VersionedTransitionR\vtransitions\"]\n" +
 	"\x03Set\x12\x13\n" +
 	"\x0fSET_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tSET_MODEL\x10\x01\x12\x0f\n" +
 	"\vSET_LEARNED\x10\x02\x12\x0f\n" +
-	"\vSET_PENDING\x10\x03\"\xe2\x04\n" +
+	"\vSET_PENDING\x10\x03\x12\x10\n" +
+	"\fSET_ACCEPTED\x10\x04\"\xcf\x05\n" +
 	"\x0fDeviationRecord\x129\n" +
 	"\n" +
 	"transition\x18\x01 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
@@ -3104,7 +3383,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05joint\x18= \x01(\v2\x1d.spex.types.v1.JointJudgementR\x05joint\x12G\n" +
 	"\rrun_violation\x18\x8c\x01 \x01(\v2!.spex.state.v1.RunViolationRecordR\frunViolation\x12)\n" +
 	"\x10first_event_time\x18\xd2\x01 \x01(\x03R\x0efirstEventTime\x12'\n" +
-	"\x0flast_event_time\x18\xd3\x01 \x01(\x03R\rlastEventTime\"\x94\x01\n" +
+	"\x0flast_event_time\x18\xd3\x01 \x01(\x03R\rlastEventTime\x12@\n" +
+	"\fconsequences\x18\xe6\x01 \x01(\v2\x1b.spex.types.v1.ConsequencesR\fconsequences\x12)\n" +
+	"\x10last_stored_time\x18\xe7\x01 \x01(\x03R\x0elastStoredTime\"\x94\x01\n" +
 	"\vTallyRecord\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12#\n" +
@@ -3125,7 +3406,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"incomplete\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\x92\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xe9\x06\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -3153,7 +3434,20 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\rfrontier_from\x18? \x01(\x04R\ffrontierFrom\x12\x1f\n" +
 	"\vahead_times\x18F \x03(\x03R\n" +
 	"aheadTimes\x12!\n" +
-	"\fahead_hashes\x18G \x03(\x06R\vaheadHashes\"\xa9\x02\n" +
+	"\fahead_hashes\x18G \x03(\x06R\vaheadHashes\x12!\n" +
+	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x122\n" +
+	"\x04lost\x18\xe7\x01 \x03(\v2\x1d.spex.state.v1.LostStepRecordR\x04lost\"\xed\x01\n" +
+	"\x0eLostStepRecord\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tR\trequestId\x129\n" +
+	"\n" +
+	"transition\x18\x02 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
+	"transition\x12\x12\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x1d\n" +
+	"\n" +
+	"event_time\x18\x04 \x01(\x03R\teventTime\x12\x1b\n" +
+	"\tlost_time\x18\x05 \x01(\x03R\blostTime\x121\n" +
+	"\x06reason\x18\x06 \x01(\x0e2\x19.spex.types.v1.LossReasonR\x06reason\"\xa9\x02\n" +
 	"\x12RunViolationRecord\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.spex.types.v1.RunViolationKindR\x04kind\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1b\n" +
@@ -3163,7 +3457,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\flast_actions\x18\x06 \x03(\tR\vlastActions\x12\x18\n" +
 	"\aactions\x18\a \x01(\x04R\aactions\x12\x1a\n" +
 	"\banywhere\x18\b \x01(\bR\banywhere\x12&\n" +
-	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xe4\x01\n" +
+	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xb2\x02\n" +
 	"\n" +
 	"StepRecord\x129\n" +
 	"\n" +
@@ -3173,7 +3467,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"event_time\x18\x03 \x01(\x03R\teventTime\x120\n" +
 	"\averdict\x18\x04 \x01(\x0e2\x16.spex.types.v1.VerdictR\averdict\x126\n" +
-	"\tjudgement\x18\x05 \x01(\v2\x18.spex.types.v1.JudgementR\tjudgement\"@\n" +
+	"\tjudgement\x18\x05 \x01(\v2\x18.spex.types.v1.JudgementR\tjudgement\x12.\n" +
+	"\x06origin\x18\xe6\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12\x1c\n" +
+	"\ttimed_out\x18\xe7\x01 \x01(\bR\btimedOut\"@\n" +
 	"\rHistoryRecord\x12/\n" +
 	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\xfe\x01\n" +
 	"\n" +
@@ -3209,7 +3505,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0eHeldStepRecord\x12'\n" +
 	"\x04step\x18\x01 \x01(\v2\x13.spex.state.v1.StepR\x04step\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05until\x18\x03 \x01(\x03R\x05until\"\xca\x04\n" +
+	"\x05until\x18\x03 \x01(\x03R\x05until\"\xf6\x05\n" +
 	"\fReportRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12*\n" +
@@ -3226,7 +3522,12 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\rmode_revision\x18R \x01(\x04R\fmodeRevision\x12\x14\n" +
 	"\x05state\x18S \x01(\tR\x05state\x12F\n" +
 	"\rrun_violation\x18< \x01(\v2!.spex.state.v1.RunViolationRecordR\frunViolation\x123\n" +
-	"\x05joint\x18n \x01(\v2\x1d.spex.types.v1.JointJudgementR\x05joint\"\xdd\x01\n" +
+	"\x05joint\x18n \x01(\v2\x1d.spex.types.v1.JointJudgementR\x05joint\x12.\n" +
+	"\x06origin\x18\xe6\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12\x1e\n" +
+	"\n" +
+	"event_time\x18\xe7\x01 \x01(\x03R\teventTime\x12&\n" +
+	"\x0ealso_deviation\x18\xe8\x01 \x01(\bR\ralsoDeviation\x122\n" +
+	"\x04lost\x18\xe9\x01 \x01(\v2\x1d.spex.state.v1.LostStepRecordR\x04lost\"\xdd\x01\n" +
 	"\x11SpecVersionRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
 	"\rspecification\x18\x02 \x01(\v2\x1c.spex.types.v1.SpecificationR\rspecification\x12\x1d\n" +
@@ -3301,7 +3602,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -3309,138 +3610,151 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*CatalogHeader)(nil),       // 3: spex.state.v1.CatalogHeader
 	(*StageRecord)(nil),         // 4: spex.state.v1.StageRecord
 	(*SpecRecord)(nil),          // 5: spex.state.v1.SpecRecord
-	(*ModelRecord)(nil),         // 6: spex.state.v1.ModelRecord
-	(*DeviationRecord)(nil),     // 7: spex.state.v1.DeviationRecord
-	(*TallyRecord)(nil),         // 8: spex.state.v1.TallyRecord
-	(*Tally)(nil),               // 9: spex.state.v1.Tally
-	(*MetaEntry)(nil),           // 10: spex.state.v1.MetaEntry
-	(*InstanceRecord)(nil),      // 11: spex.state.v1.InstanceRecord
-	(*RunViolationRecord)(nil),  // 12: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 13: spex.state.v1.StepRecord
-	(*HistoryRecord)(nil),       // 14: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 15: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 16: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 17: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 18: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 19: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 20: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 21: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 22: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 23: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 24: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 25: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 26: spex.state.v1.RestoredRecords
-	(*OutboxItem)(nil),          // 27: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 28: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 29: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 30: spex.state.v1.Token
-	(*Change)(nil),              // 31: spex.state.v1.Change
-	(*Note)(nil),                // 32: spex.state.v1.Note
-	(*Restore)(nil),             // 33: spex.state.v1.Restore
-	(*SlotRange)(nil),           // 34: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 35: spex.state.v1.Settings
-	(*Backup)(nil),              // 36: spex.state.v1.Backup
-	(*SpecKey)(nil),             // 37: spex.state.v1.SpecKey
-	(*v1.Specification)(nil),    // 38: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 39: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 40: spex.state.v1.FrontierTable
-	(*VersionedTransition)(nil), // 41: spex.state.v1.VersionedTransition
-	(*v1.Transition)(nil),       // 42: spex.types.v1.Transition
-	(v1.Verdict)(0),             // 43: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 44: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 45: spex.types.v1.JointJudgement
-	(*Key)(nil),                 // 46: spex.state.v1.Key
-	(v1.RunViolationKind)(0),    // 47: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 48: spex.types.v1.Judgement
-	(*Step)(nil),                // 49: spex.state.v1.Step
-	(v1.ReportKind)(0),          // 50: spex.types.v1.ReportKind
-	(v1.ModelEventKind)(0),      // 51: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 52: spex.state.v1.NodeState
+	(*OverflowRecord)(nil),      // 6: spex.state.v1.OverflowRecord
+	(*ModelRecord)(nil),         // 7: spex.state.v1.ModelRecord
+	(*DeviationRecord)(nil),     // 8: spex.state.v1.DeviationRecord
+	(*TallyRecord)(nil),         // 9: spex.state.v1.TallyRecord
+	(*Tally)(nil),               // 10: spex.state.v1.Tally
+	(*MetaEntry)(nil),           // 11: spex.state.v1.MetaEntry
+	(*InstanceRecord)(nil),      // 12: spex.state.v1.InstanceRecord
+	(*LostStepRecord)(nil),      // 13: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 14: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 15: spex.state.v1.StepRecord
+	(*HistoryRecord)(nil),       // 16: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 17: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 18: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 19: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 20: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 21: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 22: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 23: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 24: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 25: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 26: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 27: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 28: spex.state.v1.RestoredRecords
+	(*OutboxItem)(nil),          // 29: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 30: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 31: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 32: spex.state.v1.Token
+	(*Change)(nil),              // 33: spex.state.v1.Change
+	(*Note)(nil),                // 34: spex.state.v1.Note
+	(*Restore)(nil),             // 35: spex.state.v1.Restore
+	(*SlotRange)(nil),           // 36: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 37: spex.state.v1.Settings
+	(*Backup)(nil),              // 38: spex.state.v1.Backup
+	(*SpecKey)(nil),             // 39: spex.state.v1.SpecKey
+	(*v1.Specification)(nil),    // 40: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 41: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 42: spex.state.v1.FrontierTable
+	(*VersionedTransition)(nil), // 43: spex.state.v1.VersionedTransition
+	(*v1.Transition)(nil),       // 44: spex.types.v1.Transition
+	(v1.Verdict)(0),             // 45: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 46: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 47: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 48: spex.types.v1.Consequences
+	(*Key)(nil),                 // 49: spex.state.v1.Key
+	(v1.LossReason)(0),          // 50: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 51: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 52: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 53: spex.types.v1.Origin
+	(*Step)(nil),                // 54: spex.state.v1.Step
+	(v1.ReportKind)(0),          // 55: spex.types.v1.ReportKind
+	(v1.ModelEventKind)(0),      // 56: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 57: spex.state.v1.NodeState
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	2,  // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
 	3,  // 1: spex.state.v1.Record.catalog_header:type_name -> spex.state.v1.CatalogHeader
 	4,  // 2: spex.state.v1.Record.stage:type_name -> spex.state.v1.StageRecord
 	5,  // 3: spex.state.v1.Record.spec:type_name -> spex.state.v1.SpecRecord
-	6,  // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
-	7,  // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
-	11, // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	14, // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	16, // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	17, // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	27, // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	20, // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	28, // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	29, // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	21, // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	22, // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	23, // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	24, // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	25, // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
-	8,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	18, // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	30, // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	31, // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	32, // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	33, // 24: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	34, // 25: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	35, // 26: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	33, // 27: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	36, // 28: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	37, // 29: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	38, // 30: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	39, // 31: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	40, // 32: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	0,  // 33: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	41, // 34: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	42, // 35: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	43, // 36: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	44, // 37: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	44, // 38: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	45, // 39: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	12, // 40: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	9,  // 41: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	42, // 42: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	46, // 43: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	37, // 44: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	10, // 45: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	12, // 46: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	47, // 47: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	42, // 48: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	43, // 49: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	48, // 50: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	13, // 51: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	43, // 52: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	15, // 53: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	44, // 54: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	37, // 55: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	42, // 56: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	46, // 57: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	19, // 58: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	49, // 59: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	37, // 60: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	44, // 61: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	42, // 62: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	48, // 63: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	50, // 64: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	39, // 65: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	12, // 66: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	45, // 67: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	37, // 68: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	38, // 69: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	37, // 70: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	39, // 71: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	42, // 72: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	51, // 73: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	42, // 74: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	52, // 75: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,  // 76: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	37, // 77: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	78, // [78:78] is the sub-list for method output_type
-	78, // [78:78] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	7,  // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
+	8,  // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
+	12, // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
+	16, // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	18, // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	19, // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	29, // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	22, // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	30, // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	31, // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	23, // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	24, // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	25, // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	26, // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	27, // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	9,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
+	20, // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	32, // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	33, // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	34, // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	35, // 24: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	36, // 25: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	37, // 26: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	35, // 27: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	38, // 28: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	39, // 29: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	40, // 30: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	41, // 31: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	42, // 32: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	6,  // 33: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	0,  // 34: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	43, // 35: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	44, // 36: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	45, // 37: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	46, // 38: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	46, // 39: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	47, // 40: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	14, // 41: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	48, // 42: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10, // 43: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	44, // 44: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	49, // 45: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	39, // 46: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	11, // 47: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	14, // 48: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	13, // 49: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	44, // 50: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	50, // 51: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	51, // 52: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	44, // 53: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	45, // 54: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	52, // 55: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	53, // 56: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	15, // 57: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	45, // 58: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	17, // 59: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	46, // 60: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	39, // 61: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	44, // 62: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	49, // 63: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	21, // 64: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	54, // 65: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	39, // 66: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	46, // 67: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	44, // 68: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	52, // 69: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	55, // 70: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	41, // 71: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	14, // 72: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	47, // 73: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	53, // 74: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	13, // 75: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	39, // 76: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	40, // 77: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	39, // 78: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	41, // 79: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	44, // 80: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	56, // 81: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	44, // 82: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	57, // 83: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,  // 84: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	39, // 85: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	86, // [86:86] is the sub-list for method output_type
+	86, // [86:86] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -3481,7 +3795,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

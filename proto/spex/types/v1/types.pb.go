@@ -26,7 +26,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Verdict states whether the model of an instance allows one of its steps.
+// Verdict compares the model with a step to the specification. To learn whether the step was fine,
+// read the field conformance instead. With FIRST_MODEL_SPECIFICATION, states are compared by name.
 type Verdict int32
 
 const (
@@ -146,10 +147,9 @@ func (ModelMode) EnumDescriptor() ([]byte, []int) {
 	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{1}
 }
 
-// ReportKind states what a report of a shard is about. There are two classes. Kinds
-// below 16 need attention. The others are about the lives of instances and models.
-// Each class has its own retention, so that reports about lives do not displace those
-// that need attention.
+// ReportKind states what a report of a shard is about. There are three classes: timeouts,
+// the other kinds below 16, and the kinds about the lives of instances and models.
+// Each class has its own retention, so that no other class displaces deviations.
 type ReportKind int32
 
 const (
@@ -163,9 +163,7 @@ const (
 	// A deviation violates its specification together with earlier deviations on any
 	// shard. Alone it does not.
 	ReportKind_REPORT_KIND_JOINT_DEVIATION ReportKind = 4
-	// A held step was dropped: its instance was not initialised in time or no longer
-	// exists, its model had reached the limit of transitions, or the step named no state
-	// and its action led to several.
+	// A held step could not be applied; see LossReason.
 	ReportKind_REPORT_KIND_LOST_STEP ReportKind = 5
 	// An instance began.
 	ReportKind_REPORT_KIND_INITIALISED ReportKind = 16
@@ -366,7 +364,8 @@ const (
 	FirstModel_FIRST_MODEL_UNSPECIFIED FirstModel = 0
 	// The model begins empty and learns from steps until it is sealed.
 	FirstModel_FIRST_MODEL_LEARNED FirstModel = 1
-	// The model begins sealed, with the transitions of the specification. Every step is judged.
+	// The model begins sealed, with the transitions of the specification. Every step is looked up in
+	// the specification, by the names of its states.
 	FirstModel_FIRST_MODEL_SPECIFICATION FirstModel = 2
 )
 
@@ -463,6 +462,71 @@ func (OnMissingModel) EnumDescriptor() ([]byte, []int) {
 	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
+// LossReason states why a held step could not be applied.
+type LossReason int32
+
+const (
+	// A release before this field lost the step.
+	LossReason_LOSS_REASON_UNSPECIFIED LossReason = 0
+	// No instance had the identifier when the hold ended.
+	LossReason_LOSS_REASON_NO_INSTANCE LossReason = 1
+	// The step belongs to an instance that was deleted or pruned.
+	LossReason_LOSS_REASON_INSTANCE_GONE LossReason = 2
+	// The sender has no role for the specification of the instance.
+	LossReason_LOSS_REASON_PERMISSION_DENIED LossReason = 3
+	// The step names no state, and its action does not determine one.
+	LossReason_LOSS_REASON_STATE_NEEDED LossReason = 4
+	// The model has reached its limit of transitions.
+	LossReason_LOSS_REASON_MODEL_LIMIT LossReason = 5
+)
+
+// Enum value maps for LossReason.
+var (
+	LossReason_name = map[int32]string{
+		0: "LOSS_REASON_UNSPECIFIED",
+		1: "LOSS_REASON_NO_INSTANCE",
+		2: "LOSS_REASON_INSTANCE_GONE",
+		3: "LOSS_REASON_PERMISSION_DENIED",
+		4: "LOSS_REASON_STATE_NEEDED",
+		5: "LOSS_REASON_MODEL_LIMIT",
+	}
+	LossReason_value = map[string]int32{
+		"LOSS_REASON_UNSPECIFIED":       0,
+		"LOSS_REASON_NO_INSTANCE":       1,
+		"LOSS_REASON_INSTANCE_GONE":     2,
+		"LOSS_REASON_PERMISSION_DENIED": 3,
+		"LOSS_REASON_STATE_NEEDED":      4,
+		"LOSS_REASON_MODEL_LIMIT":       5,
+	}
+)
+
+func (x LossReason) Enum() *LossReason {
+	p := new(LossReason)
+	*p = x
+	return p
+}
+
+func (x LossReason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (LossReason) Descriptor() protoreflect.EnumDescriptor {
+	return file_spex_types_v1_types_proto_enumTypes[7].Descriptor()
+}
+
+func (LossReason) Type() protoreflect.EnumType {
+	return &file_spex_types_v1_types_proto_enumTypes[7]
+}
+
+func (x LossReason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use LossReason.Descriptor instead.
+func (LossReason) EnumDescriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+}
+
 // RunViolationKind is what the steps of an instance prove, whatever its model has.
 // Greater values are stronger.
 type RunViolationKind int32
@@ -501,11 +565,11 @@ func (x RunViolationKind) String() string {
 }
 
 func (RunViolationKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[7].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[8].Descriptor()
 }
 
 func (RunViolationKind) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[7]
+	return &file_spex_types_v1_types_proto_enumTypes[8]
 }
 
 func (x RunViolationKind) Number() protoreflect.EnumNumber {
@@ -514,7 +578,7 @@ func (x RunViolationKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RunViolationKind.Descriptor instead.
 func (RunViolationKind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 // Reason is the machine-readable cause of an error.
@@ -686,11 +750,11 @@ func (x Reason) String() string {
 }
 
 func (Reason) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[8].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[9].Descriptor()
 }
 
 func (Reason) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[8]
+	return &file_spex_types_v1_types_proto_enumTypes[9]
 }
 
 func (x Reason) Number() protoreflect.EnumNumber {
@@ -699,7 +763,7 @@ func (x Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reason.Descriptor instead.
 func (Reason) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 // SpaceLevel states how a node reacts to the free space on its disk.
@@ -742,11 +806,11 @@ func (x SpaceLevel) String() string {
 }
 
 func (SpaceLevel) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[9].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[10].Descriptor()
 }
 
 func (SpaceLevel) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[9]
+	return &file_spex_types_v1_types_proto_enumTypes[10]
 }
 
 func (x SpaceLevel) Number() protoreflect.EnumNumber {
@@ -755,7 +819,7 @@ func (x SpaceLevel) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SpaceLevel.Descriptor instead.
 func (SpaceLevel) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 // MemoryLevel states how the shards of a node react to its free memory.
@@ -802,11 +866,11 @@ func (x MemoryLevel) String() string {
 }
 
 func (MemoryLevel) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[10].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[11].Descriptor()
 }
 
 func (MemoryLevel) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[10]
+	return &file_spex_types_v1_types_proto_enumTypes[11]
 }
 
 func (x MemoryLevel) Number() protoreflect.EnumNumber {
@@ -815,7 +879,7 @@ func (x MemoryLevel) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MemoryLevel.Descriptor instead.
 func (MemoryLevel) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 // Role states what a caller may do. Each role includes the ones before it, except that
@@ -867,11 +931,11 @@ func (x Role) String() string {
 }
 
 func (Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[11].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[12].Descriptor()
 }
 
 func (Role) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[11]
+	return &file_spex_types_v1_types_proto_enumTypes[12]
 }
 
 func (x Role) Number() protoreflect.EnumNumber {
@@ -880,7 +944,7 @@ func (x Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Role.Descriptor instead.
 func (Role) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 type PrunableStates_Kind int32
@@ -922,11 +986,11 @@ func (x PrunableStates_Kind) String() string {
 }
 
 func (PrunableStates_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[12].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[13].Descriptor()
 }
 
 func (PrunableStates_Kind) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[12]
+	return &file_spex_types_v1_types_proto_enumTypes[13]
 }
 
 func (x PrunableStates_Kind) Number() protoreflect.EnumNumber {
@@ -1507,6 +1571,124 @@ func (x *Judgement) GetAllowedActions() []string {
 	return nil
 }
 
+// Origin is the earlier step of an instance that explains a forbidden one: it led to a state that
+// the specification lacks or, in a learned model, to the wrong state.
+type Origin struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Seq        uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	Transition *Transition            `protobuf:"bytes,2,opt,name=transition,proto3" json:"transition,omitempty"`
+	// Set if the origin is a deviation. Then the forbidden step is one of its consequences, and is
+	// listed and notified under it. Unset if the origin was allowed, for example by an acceptance.
+	Deviates      bool `protobuf:"varint,3,opt,name=deviates,proto3" json:"deviates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Origin) Reset() {
+	*x = Origin{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Origin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Origin) ProtoMessage() {}
+
+func (x *Origin) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Origin.ProtoReflect.Descriptor instead.
+func (*Origin) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Origin) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Origin) GetTransition() *Transition {
+	if x != nil {
+		return x.Transition
+	}
+	return nil
+}
+
+func (x *Origin) GetDeviates() bool {
+	if x != nil {
+		return x.Deviates
+	}
+	return false
+}
+
+// Consequences counts the forbidden steps whose origin is one deviation.
+type Consequences struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Count uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// Up to five of their transitions.
+	Examples      []*Transition `protobuf:"bytes,2,rep,name=examples,proto3" json:"examples,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Consequences) Reset() {
+	*x = Consequences{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Consequences) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Consequences) ProtoMessage() {}
+
+func (x *Consequences) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Consequences.ProtoReflect.Descriptor instead.
+func (*Consequences) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Consequences) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Consequences) GetExamples() []*Transition {
+	if x != nil {
+		return x.Examples
+	}
+	return nil
+}
+
 // RunViolation states that the steps of an instance, taken alone, violate the
 // specification. Spex follows an instance from the step at which it leaves the model.
 type RunViolation struct {
@@ -1527,7 +1709,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	mi := &file_spex_types_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1721,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	mi := &file_spex_types_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1734,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -1613,7 +1795,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	mi := &file_spex_types_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1807,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	mi := &file_spex_types_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1820,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -1702,7 +1884,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1896,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1909,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -1793,7 +1975,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1805,7 +1987,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1818,7 +2000,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -1868,7 +2050,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1880,7 +2062,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1893,7 +2075,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -1931,7 +2113,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1943,7 +2125,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1956,7 +2138,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Grant) GetRole() Role {
@@ -2004,7 +2186,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2016,7 +2198,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2029,7 +2211,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -2161,7 +2343,16 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"causeState\x12\x1c\n" +
 	"\tcause_seq\x18\xb5\x01 \x01(\x04R\bcauseSeq\x12&\n" +
 	"\x0emissing_causes\x18\xb6\x01 \x03(\tR\rmissingCauses\x12(\n" +
-	"\x0fallowed_actions\x18\xd2\x01 \x03(\tR\x0eallowedActions\"\xbb\x01\n" +
+	"\x0fallowed_actions\x18\xd2\x01 \x03(\tR\x0eallowedActions\"q\n" +
+	"\x06Origin\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x129\n" +
+	"\n" +
+	"transition\x18\x02 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
+	"transition\x12\x1a\n" +
+	"\bdeviates\x18\x03 \x01(\bR\bdeviates\"[\n" +
+	"\fConsequences\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x125\n" +
+	"\bexamples\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\bexamples\"\xbb\x01\n" +
 	"\fRunViolation\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.spex.types.v1.RunViolationKindR\x04kind\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1b\n" +
@@ -2265,7 +2456,15 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x0eOnMissingModel\x12 \n" +
 	"\x1cON_MISSING_MODEL_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16ON_MISSING_MODEL_LEARN\x10\x01\x12\x1b\n" +
-	"\x17ON_MISSING_MODEL_REJECT\x10\x02*\x7f\n" +
+	"\x17ON_MISSING_MODEL_REJECT\x10\x02*\xc3\x01\n" +
+	"\n" +
+	"LossReason\x12\x1b\n" +
+	"\x17LOSS_REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
+	"\x17LOSS_REASON_NO_INSTANCE\x10\x01\x12\x1d\n" +
+	"\x19LOSS_REASON_INSTANCE_GONE\x10\x02\x12!\n" +
+	"\x1dLOSS_REASON_PERMISSION_DENIED\x10\x03\x12\x1c\n" +
+	"\x18LOSS_REASON_STATE_NEEDED\x10\x04\x12\x1b\n" +
+	"\x17LOSS_REASON_MODEL_LIMIT\x10\x05*\x7f\n" +
 	"\x10RunViolationKind\x12\"\n" +
 	"\x1eRUN_VIOLATION_KIND_UNSPECIFIED\x10\x00\x12%\n" +
 	"!RUN_VIOLATION_KIND_NOT_EQUIVALENT\x10\x01\x12 \n" +
@@ -2344,8 +2543,8 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 	return file_spex_types_v1_types_proto_rawDescData
 }
 
-var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 13)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -2354,61 +2553,66 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(ErrorAction)(0),              // 4: spex.types.v1.ErrorAction
 	(FirstModel)(0),               // 5: spex.types.v1.FirstModel
 	(OnMissingModel)(0),           // 6: spex.types.v1.OnMissingModel
-	(RunViolationKind)(0),         // 7: spex.types.v1.RunViolationKind
-	(Reason)(0),                   // 8: spex.types.v1.Reason
-	(SpaceLevel)(0),               // 9: spex.types.v1.SpaceLevel
-	(MemoryLevel)(0),              // 10: spex.types.v1.MemoryLevel
-	(Role)(0),                     // 11: spex.types.v1.Role
-	(PrunableStates_Kind)(0),      // 12: spex.types.v1.PrunableStates.Kind
-	(*Transition)(nil),            // 13: spex.types.v1.Transition
-	(*ErrorPolicy)(nil),           // 14: spex.types.v1.ErrorPolicy
-	(*PrunableStates)(nil),        // 15: spex.types.v1.PrunableStates
-	(*Specification)(nil),         // 16: spex.types.v1.Specification
-	(*SpecificationPart)(nil),     // 17: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 18: spex.types.v1.Judgement
-	(*RunViolation)(nil),          // 19: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 20: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 21: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 22: spex.types.v1.Space
-	(*Memory)(nil),                // 23: spex.types.v1.Memory
-	(*Grant)(nil),                 // 24: spex.types.v1.Grant
-	(*Notifications)(nil),         // 25: spex.types.v1.Notifications
-	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(LossReason)(0),               // 7: spex.types.v1.LossReason
+	(RunViolationKind)(0),         // 8: spex.types.v1.RunViolationKind
+	(Reason)(0),                   // 9: spex.types.v1.Reason
+	(SpaceLevel)(0),               // 10: spex.types.v1.SpaceLevel
+	(MemoryLevel)(0),              // 11: spex.types.v1.MemoryLevel
+	(Role)(0),                     // 12: spex.types.v1.Role
+	(PrunableStates_Kind)(0),      // 13: spex.types.v1.PrunableStates.Kind
+	(*Transition)(nil),            // 14: spex.types.v1.Transition
+	(*ErrorPolicy)(nil),           // 15: spex.types.v1.ErrorPolicy
+	(*PrunableStates)(nil),        // 16: spex.types.v1.PrunableStates
+	(*Specification)(nil),         // 17: spex.types.v1.Specification
+	(*SpecificationPart)(nil),     // 18: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 19: spex.types.v1.Judgement
+	(*Origin)(nil),                // 20: spex.types.v1.Origin
+	(*Consequences)(nil),          // 21: spex.types.v1.Consequences
+	(*RunViolation)(nil),          // 22: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 23: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 24: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 25: spex.types.v1.Space
+	(*Memory)(nil),                // 26: spex.types.v1.Memory
+	(*Grant)(nil),                 // 27: spex.types.v1.Grant
+	(*Notifications)(nil),         // 28: spex.types.v1.Notifications
+	(*durationpb.Duration)(nil),   // 29: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
 	4,  // 1: spex.types.v1.ErrorPolicy.deviation_not_equivalent:type_name -> spex.types.v1.ErrorAction
 	4,  // 2: spex.types.v1.ErrorPolicy.transition_timeout:type_name -> spex.types.v1.ErrorAction
 	4,  // 3: spex.types.v1.ErrorPolicy.coverage_gap:type_name -> spex.types.v1.ErrorAction
-	12, // 4: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
-	13, // 5: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	26, // 6: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	26, // 7: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
-	15, // 8: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
+	13, // 4: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
+	14, // 5: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
+	29, // 6: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	29, // 7: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	16, // 8: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 9: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
-	14, // 10: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	15, // 10: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 11: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	26, // 12: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	17, // 13: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
-	13, // 14: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	29, // 12: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	18, // 13: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	14, // 14: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
 	0,  // 15: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
 	0,  // 16: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	7,  // 17: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 18: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	13, // 19: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	8,  // 20: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	9,  // 21: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	10, // 22: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	11, // 23: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	27, // 24: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	27, // 25: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	27, // 26: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	14, // 17: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	14, // 18: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	8,  // 19: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 20: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	14, // 21: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	9,  // 22: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	10, // 23: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	11, // 24: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	12, // 25: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	30, // 26: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	30, // 27: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	30, // 28: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -2421,8 +2625,8 @@ func file_spex_types_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
-			NumEnums:      13,
-			NumMessages:   13,
+			NumEnums:      14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

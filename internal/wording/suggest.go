@@ -1,8 +1,8 @@
-package spec
+package wording
 
-// distance returns the number of edits (insert, delete, replace, swap of neighbours) that turn
+// Distance returns the number of edits (insert, delete, replace, swap of neighbours) that turn
 // a into b, counted in bytes.
-func distance(a, b string) int {
+func Distance(a, b string) int {
 	// Three rows are enough: swaps look two rows back.
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range last {
@@ -25,16 +25,16 @@ func distance(a, b string) int {
 	return last[len(b)]
 }
 
-// suggest returns the candidate nearest to the word, or "" when none is near:
+// Suggest returns the candidate nearest to the word, or "" when none is near:
 // at most a third of the longer word may differ.
-func suggest(word string, candidates []string) string {
+func Suggest(word string, candidates []string) string {
 	best, bestDistance := "", 0
 	for _, c := range candidates {
 		longer := max(len(word), len(c))
 		if abs := len(word) - len(c); 3*abs > longer || -3*abs > longer {
 			continue
 		}
-		if d := distance(word, c); 3*d <= longer && (best == "" || d < bestDistance) {
+		if d := Distance(word, c); 3*d <= longer && (best == "" || d < bestDistance) {
 			best, bestDistance = c, d
 		}
 	}

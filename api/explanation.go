@@ -1,0 +1,84 @@
+package api
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// explanation returns the field explanation of a step. j is its judgement as the response has it.
+func explanation(o fsm.Outcome, j *typesv1.Judgement) string {
+	text := j.GetExplanation()
+	switch {
+	case o.Conformance == conformance.OK:
+		return ""
+	case o.Conformance == conformance.Pending:
+		return "The step is stored and not judged yet: send the request again, or read the history."
+	case o.Proof != nil:
+		text = o.Proof.GetExplanation()
+	case j == nil:
+		return "The history no longer has the step and its judgement."
+	}
+	if o.Origin == nil {
+		return text
+	}
+	how := " The instance left the specification at step "
+	if !o.Origin.GetDeviates() {
+		how = " An acceptance covers only the step that led there, step "
+	} else if j.GetReason() == model.ReasonRunViolation {
+		how = " The instance left the model at step "
+	}
+	return text + how + strconv.FormatUint(o.Origin.GetSeq(), 10) + ": " + transitionOf(o.Origin.GetTransition()).String() + "."
+}
+
+func explainHeld(h *fsm.HeldView) string {
+	return fmt.Sprintf("The step is stored, and is judged once %s has arrived or its hold ends.", wording.List(h.WaitsFor, "and"))
+}
+
+// explainLost says why a held step was not applied.
+func explainLost(t *typesv1.Transition, reason typesv1.LossReason) string {
+	why := ""
+	switch reason {
+	case typesv1.LossReason_LOSS_REASON_NO_INSTANCE:
+		why = ": no instance had the identifier when its hold ended. Initialise the instance, and send the step again"
+	case typesv1.LossReason_LOSS_REASON_INSTANCE_GONE:
+		why = ": it belongs to an instance that was deleted or pruned"
+	case typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED:
+		why = ": its sender has no role for the specification of the instance. Send it again with another token"
+	case typesv1.LossReason_LOSS_REASON_STATE_NEEDED:
+		why = fmt.Sprintf(": it names no state, and from state %q the action does not determine one. Send it again with its state", t.GetFrom())
+	case typesv1.LossReason_LOSS_REASON_MODEL_LIMIT:
+		why = ": the model has reached its limit of transitions. Seal the model, and send the step again"
+	}
+	return fmt.Sprintf("The held step %q could not be applied%s.", t.GetAction(), why)
+}
+
+// lostSteps converts lost steps for a response.
+func lostSteps(records []*statev1.LostStepRecord) (list []*spexv1.LostStep) {
+	for _, l := range records {
+		t := l.GetTransition()
+		list = append(list, &spexv1.LostStep{
+			RequestId: l.GetRequestId(), Action: t.GetAction(), ToState: t.GetTo(), Reason: l.GetReason(), Explanation: explainLost(t, l.GetReason()),
+			Time: timestampOf(l.GetTime()), EventTime: timestampOf(l.GetEventTime()), LostTime: timestampOf(l.GetLostTime()),
+		})
+	}
+	return list
+}
+
+// onlyLost returns the error for an identifier that has lost steps and no instance.
+func onlyLost(key fsm.Key, records []*statev1.LostStepRecord) error {
+	actions := make([]string, len(records))
+	for i, l := range records {
+		actions[i] = l.GetTransition().GetAction()
+	}
+	return fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+		"there is no instance %q in the namespace %q. These held steps waited for it in vain and are lost: %s. Initialise the instance, and send them again",
+		key.ID, key.Namespace, wording.List(actions, "and"))
+}

@@ -1,0 +1,67 @@
+package fsm
+
+import (
+	"slices"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// maxLost bounds the lost steps that an identifier keeps.
+const maxLost = MaxHeldOfOne
+
+// lose reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
+// with its instance, or else like a tombstone, until the request window ends or an instance begins.
+func (s *Shard) lose(rec *record, key Key, st heldStep, reason typesv1.LossReason) {
+	of := SpecKey{Namespace: key.Namespace}
+	if rec != nil && (rec.spec.Name != "" || s.level < LevelLookup) {
+		of = rec.spec
+	}
+	s.activityOf(of).Lost++
+	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
+	report := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(), State: t.To, Transition: t}
+	if st.until < s.now || s.level < LevelLookup {
+		report.Deadline = st.until
+	}
+	if s.level >= LevelLookup {
+		if rec != nil && rec.live != nil {
+			t.From, report.State, report.Step = rec.live.state, rec.live.state, rec.live.ref(key).Proto()
+		}
+		report.EventTime = st.cmd.GetEventTime()
+		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: report.EventTime, LostTime: s.now, Reason: reason}
+		s.keepLost(rec, key, report.Lost)
+	}
+	s.report(report)
+}
+
+func (s *Shard) keepLost(rec *record, key Key, lost *statev1.LostStepRecord) {
+	next := &record{key: key}
+	if rec != nil {
+		next = s.records.own(rec)
+	}
+	next.forgetLost(lost.GetRequestId())
+	next.lost = append(slices.Clip(next.lost[max(0, len(next.lost)+1-maxLost):]), lost)
+	if next.live == nil {
+		next.deletedAt = s.now
+		s.expiring.Set(next.expiry())
+	}
+	s.put(next)
+}
+
+// forgetLost removes a lost step whose request was sent again. The caller must own the record.
+func (r *record) forgetLost(id string) {
+	if len(r.lost) > 0 && id != "" {
+		r.lost = slices.DeleteFunc(slices.Clone(r.lost), func(l *statev1.LostStepRecord) bool { return l.GetRequestId() == id })
+	}
+}
+
+// Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
+// identifier. The caller must not change them.
+func (s *Shard) Lost(key Key) []*statev1.LostStepRecord {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if rec := s.record(key); rec != nil {
+		return rec.lost
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package fsm
+
+import (
+	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/conformance"
+)
+
+// Activity counts what happened to the instances of a specification, for metrics. It is no part of the state: only the
+// node that proposed an entry counts it, so that the counts of all nodes add up to those of the cluster.
+type Activity struct {
+	// OK, New, Unclear and Forbidden count steps by their final conformance, also initialisations.
+	OK, New, Unclear, Forbidden uint64
+	Timeouts, Held, Lost        uint64
+}
+
+func (a *Activity) step(c string) {
+	switch c {
+	case conformance.OK:
+		a.OK++
+	case conformance.New:
+		a.New++
+	case conformance.Unclear:
+		a.Unclear++
+	case conformance.Forbidden:
+		a.Forbidden++
+	}
+}
+
+// activities has the counts since the last call of TakeActivity.
+type activities struct {
+	of map[tally.Spec]*Activity
+	// discarded takes the counts of entries that other nodes proposed.
+	discarded Activity
+}
+
+// activityOf returns where the entry counts for a specification. A key without a name stands for steps without an
+// instance, which are counted together: callers choose their namespaces freely.
+func (s *Shard) activityOf(key SpecKey) *Activity {
+	if s.unread {
+		return &s.activity.discarded
+	}
+	spec := talliedSpec(key)
+	if key.Name == "" || len(s.activity.of) >= MaxSpecificationVersions {
+		spec = tally.Spec{}
+	}
+	a := s.activity.of[spec]
+	if a == nil {
+		if s.activity.of == nil {
+			s.activity.of = map[tally.Spec]*Activity{}
+		}
+		a = &Activity{}
+		s.activity.of[spec] = a
+	}
+	return a
+}
+
+// TakeActivity returns what Apply, but not ApplyUnread, has counted since the last call. The zero key has the steps
+// without an instance.
+func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	taken := s.activity.of
+	s.activity.of = nil
+	return taken
+}

@@ -1,0 +1,60 @@
+package fsm
+
+import (
+	"slices"
+	"sync"
+)
+
+// derived has what follows from a specification and one version of its model. Each result is computed when it is first
+// needed, also by readers, and is no part of the state.
+type derived struct {
+	compared       sync.Once
+	missing, extra int
+
+	matched   sync.Once
+	standsFor map[string][]string
+
+	walked sync.Once
+	// left has the states that the model leaves by a transition that needed no acceptance.
+	left map[string]bool
+}
+
+// differences counts the transitions that only the specification has, and those that only the model has.
+func (p *specState) differences() (missing, extra int) {
+	d := p.derived
+	d.compared.Do(func() {
+		for t := range p.specified {
+			if !p.model.Has(t) {
+				d.missing++
+			}
+		}
+		d.extra = p.model.Len() - len(p.specified) + d.missing
+	})
+	return d.missing, d.extra
+}
+
+// standsFor returns the states of the specification that a state of the model may stand for. It returns none if no
+// allowed run leads there, or if the model is too large to tell.
+func (p *specState) standsFor(state string) []string {
+	d := p.derived
+	d.matched.Do(func() {
+		m, _ := p.table().Match(p.model.Through(p.modelVersion))
+		d.standsFor = m.StandsFor
+	})
+	return d.standsFor[state]
+}
+
+// continuesFrom reports whether the model leaves a state without the help of an acceptance.
+func (p *specState) continuesFrom(state string) bool {
+	if p.accepted.Len() == 0 {
+		return p.model.Leaves(state)
+	}
+	d := p.derived
+	d.walked.Do(func() {
+		d.left = map[string]bool{}
+		for _, t := range slices.DeleteFunc(p.model.Through(p.modelVersion), p.accepted.Has) {
+			d.left[t.From] = true
+		}
+	})
+	return d.left[state]
+}

@@ -1,0 +1,249 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/deviationsum"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// occurrence is a step that deviates, or that a learning model took although it is forbidden.
+type occurrence struct {
+	ref StepRef
+	// t is the transition that was judged.
+	t model.Transition
+	// at is the time of the step, or the current time if the history no longer has the step. event is its event time.
+	at, event int64
+	judgement *typesv1.Judgement
+	origin    *typesv1.Origin
+	// proof is set if only the run of the instance shows that the step is forbidden.
+	proof *statev1.RunViolationRecord
+}
+
+// occurrenceAt describes a step of the history of an instance.
+func (s *Shard) occurrenceAt(p *specState, key Key, in *instance, seq uint64) occurrence {
+	st := in.history.at(seq)
+	o := occurrence{ref: StepRef{Key: key, Incarnation: in.incarnation, Seq: seq}, t: *st.t, at: st.time, judgement: st.judgement, origin: st.origin}
+	if s.level >= levelEventTimes {
+		o.event = st.eventTime
+	}
+	if _, v := p.conformanceAt(&in.history, in.trail, seq); v != nil && s.level >= LevelLookup {
+		o.proof = v.record
+	}
+	return o
+}
+
+// deviate counts a deviation and reports it. in is nil if the instance is gone.
+func (s *Shard) deviate(p *specState, in *instance, o occurrence) {
+	f := p.facts(o.t, o.judgement.GetVerdict(), o.judgement)
+	f.Proven = o.proof != nil
+	s.noteConformance(p, in, conformance.Of(f))
+	switch {
+	case o.origin.GetDeviates():
+		s.countConsequence(p, in, o)
+	case !p.model.Has(o.t) || o.judgement.GetReason() == model.ReasonRunViolation:
+		s.countDeviation(p, o)
+	default:
+		// The transition was accepted since the step was stored. The step is still a deviation, but there is nothing
+		// left to review.
+	}
+	r := &statev1.ReportRecord{
+		Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Spec: p.key.Proto(), Step: o.ref.Proto(), State: o.t.To, Transition: transitionProto(o.t),
+		Judgement: o.judgement, Origin: o.origin, RunViolation: o.proof,
+	}
+	if s.level >= LevelLookup {
+		r.EventTime = o.event
+	}
+	s.report(r)
+}
+
+// noteConformance records the final conformance of a step: for the metrics, and at its instance if there is one.
+func (s *Shard) noteConformance(p *specState, in *instance, c string) {
+	s.activityOf(p.key).step(c)
+	if in != nil && c != conformance.OK && s.level >= LevelLookup {
+		in.worst = conformance.Worse(in.worst, c)
+	}
+}
+
+// deviationFor returns a copy of the deviation with the transition of an occurrence, or else a new one without steps.
+// The caller stores it. deviationFor returns nil if there is no room.
+func (s *Shard) deviationFor(p *specState, o occurrence) *deviation {
+	d := &deviation{t: o.t, verdict: typesv1.Verdict_VERDICT_OK, first: o.ref, firstAt: o.at, firstEvent: o.event, last: o.ref, lastAt: o.at, lastEvent: o.event}
+	if old, ok := p.deviations.Get(d); ok {
+		*d = *old
+	} else if p.deviations.Len() >= MaxDeviations {
+		if s.level < LevelLookup {
+			return nil
+		}
+		p.makeRoom()
+	}
+	return d
+}
+
+// countDeviation counts a judged step, and hands its transition to the catalog if it is new to this shard.
+func (s *Shard) countDeviation(p *specState, o occurrence) {
+	d, j := s.deviationFor(p, o), o.judgement
+	if d == nil {
+		return
+	}
+	if d.verdict == typesv1.Verdict_VERDICT_OK && p.deviations.Len() < MaxDeviations { // no step with it was judged before
+		s.handOver(p, o, j)
+	}
+	graver := d.verdict == typesv1.Verdict_VERDICT_OK || worse(d.verdict, j.GetVerdict()) != d.verdict
+	if s.level >= LevelLookup && d.reason != j.GetReason() {
+		by := conformance.Severity(conformance.Of(p.facts(o.t, j.GetVerdict(), j))) - conformance.Severity(conformance.Of(p.factsOf(d)))
+		graver = by > 0 || by == 0 && graver
+	}
+	if graver {
+		d.verdict, d.reason, d.explanation, d.grade = j.GetVerdict(), j.GetReason(), j.GetExplanation(), j.GetGrade()
+	}
+	s.addOccurrence(d, o)
+	p.deviations.Set(d)
+}
+
+// countLearned counts a forbidden step that a learning model took. The verdict of the step stays OK.
+func (s *Shard) countLearned(p *specState, o occurrence) {
+	d := s.deviationFor(p, o)
+	switch {
+	case d == nil:
+		return
+	case s.level >= LevelLookup:
+		if d.count == 0 {
+			s.handOver(p, o, &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_OK})
+		}
+		s.addOccurrence(d, o)
+	default:
+		if d.count++; d.count == 1 {
+			d.run = o.proof
+		}
+		d.last, d.lastAt, d.lastEvent = o.ref, o.at, o.event
+	}
+	p.deviations.Set(d)
+}
+
+// countConsequence counts a forbidden step under its origin. The origin may still await its verdict, or be counted on
+// another shard since a restore: then its deviation begins here without steps of its own.
+func (s *Shard) countConsequence(p *specState, in *instance, o occurrence) {
+	first := occurrence{ref: o.ref, t: transitionOf(o.origin.GetTransition()), at: o.at, event: o.event}
+	if seq := o.origin.GetSeq(); in.history.has(seq) {
+		first = s.occurrenceAt(p, o.ref.Key, in, seq)
+	}
+	d := s.deviationFor(p, first)
+	if s.looksUp(p) && d.verdict != typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
+		_, reason := p.table().Find(d.t)
+		j := p.lookedUp(d.t, reason)
+		d.verdict, d.reason, d.explanation, d.grade = j.GetVerdict(), reason, "", j.GetGrade()
+	}
+	if conformance.Of(p.factsOf(d)) != conformance.Forbidden {
+		d.run = cmp.Or(d.run, o.proof)
+	}
+	d.consequences = deviationsum.Consequences(d.consequences, &typesv1.Consequences{Count: 1, Examples: []*typesv1.Transition{transitionProto(o.t)}})
+	d.storedAt = o.at
+	p.deviations.Set(d)
+}
+
+// addOccurrence counts a step of a deviation. Neither steps nor verdicts arrive in the order in which the steps
+// happened, so it compares their times to find the first and the last.
+func (s *Shard) addOccurrence(d *deviation, o occurrence) {
+	now, first, last := o.at, d.firstAt, d.lastAt
+	if s.level >= LevelLookup {
+		now, first, last = cmp.Or(o.event, now), cmp.Or(d.firstEvent, first), cmp.Or(d.lastEvent, last)
+		d.storedAt, d.run = max(d.lastStored(), o.at), cmp.Or(d.run, o.proof)
+	}
+	d.count++
+	if now < first {
+		d.first, d.firstAt, d.firstEvent = o.ref, o.at, o.event
+	}
+	if now >= last {
+		d.last, d.lastAt, d.lastEvent = o.ref, o.at, o.event
+	}
+}
+
+// handOver sends a new deviation to the catalog. A flood of ever new names is kept from it once it has filled the list.
+func (s *Shard) handOver(p *specState, o occurrence, j *typesv1.Judgement) {
+	if p.overflow != nil && !p.namesKnown(o.t) {
+		return
+	}
+	s.send(&statev1.OutboxItem{Spec: p.key.Proto(), Transition: transitionProto(o.t), Deviation: &statev1.Deviation{
+		Verdict: j.GetVerdict(), Reason: j.GetReason(), Explanation: j.GetExplanation(), Grade: j.GetGrade(), First: o.ref.Proto(), TimeUnixNano: o.at,
+	}})
+}
+
+// namesKnown reports whether the specification or the model has all names of a transition.
+func (p *specState) namesKnown(t model.Transition) bool {
+	known := func(state string) bool { return state == "" || p.table().HasState(state) || p.model.Reaches(state) }
+	return known(t.From) && known(t.To) && p.table().HasAction(t.Action)
+}
+
+// lastStored returns when the newest step or consequence of a deviation was stored.
+func (d *deviation) lastStored() int64 { return max(d.storedAt, d.lastAt) }
+
+// factsOf returns what decides the conformance of a deviation by itself.
+func (p *specState) factsOf(d *deviation) conformance.Facts {
+	return conformance.Facts{Verdict: d.verdict, Reason: d.reason, Grade: d.grade, Specified: p.specifies(d.t)}
+}
+
+// listedAs returns the conformance of a deviation together with the runs that had it.
+func (p *specState) listedAs(d *deviation) string {
+	f := p.factsOf(d)
+	f.Proven = d.run != nil || d.consequences != nil
+	return conformance.Of(f)
+}
+
+// makeRoom moves a tenth of the deviations into the overflow: the harmless before the forbidden, those with unknown
+// names before others, the rare before the frequent, the old before the recent.
+func (p *specState) makeRoom() {
+	type ranked struct {
+		*deviation
+		rank int
+	}
+	all := make([]ranked, 0, p.deviations.Len())
+	p.deviations.Scan(func(d *deviation) bool {
+		rank := 2 * conformance.Severity(p.listedAs(d))
+		if p.namesKnown(d.t) {
+			rank++
+		}
+		all = append(all, ranked{d, rank})
+		return true
+	})
+	slices.SortFunc(all, func(a, b ranked) int {
+		if c := cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.count, b.count), cmp.Compare(a.lastStored(), b.lastStored())); c != 0 {
+			return c
+		}
+		return model.Compare(a.t, b.t)
+	})
+	for _, d := range all[:len(all)-MaxDeviations*9/10] {
+		gone := &statev1.OverflowRecord{Steps: d.count + d.consequences.GetCount(), LastStoredTime: d.lastStored()}
+		switch p.listedAs(d.deviation) {
+		case conformance.Forbidden:
+			gone.ForbiddenSteps = gone.Steps
+		case conformance.Unclear:
+			gone.UnclearSteps = gone.Steps
+		}
+		p.overflow = deviationsum.Overflow(p.overflow, gone)
+		p.deviations.Delete(d.deviation)
+	}
+}
+
+// OverflowView counts the deviating steps of a version that are in none of the shard's deviations.
+type OverflowView struct {
+	Spec SpecKey
+	// Counts must not be changed.
+	Counts *statev1.OverflowRecord
+}
+
+// Overflow lists the versions of a namespace that had more than MaxDeviations deviations; an empty spec matches all.
+func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, p := range s.sortedSpecs() {
+		if p.overflow != nil && p.key.Namespace == namespace && (spec == "" || p.key.Name == spec) {
+			list = append(list, OverflowView{p.key, p.overflow})
+		}
+	}
+	return list
+}

@@ -1,0 +1,159 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/lts/explain"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// ruling is what a shard decides about a step before it stores it.
+type ruling struct {
+	// step has the transition, the verdict, and for a deviation that is decided, the judgement and the origin.
+	step
+	// judged is the transition that the verdict is about; see forbiddenAfterCause.
+	judged *model.Transition
+	// leaves is set if the shard must follow the instance through the specification from this step on.
+	leaves bool
+}
+
+// looksUp reports whether the entry decides the steps of a specification by their names.
+func (s *Shard) looksUp(p *specState) bool {
+	return s.level >= LevelLookup && lookup.Judges(p.definition)
+}
+
+// find returns the model's copy of a transition, nil if the model neither has it nor has just learned it.
+func (p *specState) find(t model.Transition) *model.Transition {
+	known, ok := p.model.Get(t)
+	if !ok && p.mode != typesv1.ModelMode_MODEL_MODE_SEALED {
+		known, ok = p.learned.Get(t)
+	}
+	if !ok {
+		return nil
+	}
+	return &known.Transition
+}
+
+// compareWithModel rules on a step by a learned model: the model has the step or learns it, or else the step awaits a
+// verdict.
+func (s *Shard) compareWithModel(p *specState, inst *instance, t model.Transition, cause uint64) (ruling, *Error) {
+	r := ruling{step: step{t: p.find(t), verdict: typesv1.Verdict_VERDICT_OK}, leaves: s.learnsForbidden(p, t)}
+	if r.t == nil && p.mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+		if p.full() {
+			return r, Errorf(typesv1.Reason_REASON_MODEL_LIMIT,
+				"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count", p.key.Name, spec.MaxModelTransitions)
+		}
+		r.t = s.learn(p.key, t)
+	}
+	known := r.t != nil
+	if known {
+		s.tally(p.key, *r.t)
+	} else {
+		r.t, r.verdict, r.leaves = new(t), typesv1.Verdict_VERDICT_PENDING, p.mode == typesv1.ModelMode_MODEL_MODE_SEALED
+	}
+	r.judged = r.t
+	if cause != 0 && p.mode == typesv1.ModelMode_MODEL_MODE_SEALED && (known || p.specifies(t)) {
+		if led := s.forbiddenAfterCause(p, inst, t, cause); led != nil {
+			r.judged, r.verdict = led, typesv1.Verdict_VERDICT_PENDING
+		}
+	}
+	return r, nil
+}
+
+// lookUp rules on a step by the names in the specification. The model only adds the transitions that people have
+// decided on, and tells whether an allowed step is new.
+func (s *Shard) lookUp(p *specState, inst *instance, t model.Transition, req request) ruling {
+	r := ruling{step: step{t: p.find(t), verdict: typesv1.Verdict_VERDICT_OK}}
+	reason := ""
+	if r.t != nil {
+		s.tally(p.key, *r.t)
+	} else {
+		var path []model.Transition
+		r.t = new(t)
+		if path, reason = p.table().Find(t); reason == "" && !s.takePath(p, path) {
+			reason = model.ReasonAllowed
+		}
+	}
+	r.judged = r.t
+	if reason == "" || reason == model.ReasonAllowed {
+		if led := s.forbiddenAfterCause(p, inst, t, req.cause); led != nil {
+			r.judged, reason = led, model.ReasonActionNotEnabled
+		}
+	}
+	if reason == "" {
+		return r
+	}
+	r.judgement = p.lookedUp(*r.judged, reason)
+	r.verdict, r.leaves, r.judgement.MissingCauses = r.judgement.GetVerdict(), reason != model.ReasonAllowed, req.missing
+	if r.judged != r.t {
+		r.judgement.CauseState, r.judgement.CauseSeq = r.judged.From, req.cause
+	} else if !p.table().HasState(t.From) {
+		r.origin = p.strayedBy(inst)
+	}
+	return r
+}
+
+// takePath counts the transitions that an allowed step stands for, if the model has them all or can learn them.
+func (s *Shard) takePath(p *specState, path []model.Transition) bool {
+	learns := p.mode == typesv1.ModelMode_MODEL_MODE_LEARNING && !p.full()
+	if len(path) == 0 || slices.ContainsFunc(path, func(t model.Transition) bool { return p.find(t) == nil && !(learns && p.specifies(t)) }) {
+		return false
+	}
+	for _, t := range path {
+		if p.find(t) == nil {
+			s.learn(p.key, t)
+		}
+		s.tally(p.key, t)
+	}
+	return true
+}
+
+// lookedUp returns the judgement for a reason of a look-up, without words; see inWords. By name, a model is equivalent
+// to its specification if both have the same transitions.
+func (p *specState) lookedUp(t model.Transition, reason string) *typesv1.Judgement {
+	missing, extra := p.differences()
+	j := &typesv1.Judgement{
+		Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Reason: reason, Rule: string(model.RuleLookup), Grade: string(explain.ExtraBehaviour),
+		BaselineEquivalent: missing+extra == 0, SpecVersion: p.key.Version, ModelVersion: p.modelVersion, PendingVersion: p.pendingVersion,
+	}
+	switch reason {
+	case model.ReasonMultipleInitial:
+		j.Rule, j.Grade = string(model.RuleInit), ""
+	case model.ReasonActionNotInSpec, model.ReasonActionNotEnabled:
+		j.Rule = string(model.RuleN)
+	case model.ReasonAllowed:
+		if p.table().OnlyInParts(t.From) {
+			j.Rule = string(model.RuleE0)
+		}
+		j.Grade = string(explain.CoverageGap)
+		if missing == 0 || missing == 1 && p.specifies(t) {
+			j.Verdict, j.Grade = typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, string(explain.Equivalent)
+		}
+	}
+	return j
+}
+
+// strayedBy returns the step by which an instance left the states of its specification, nil if it has no history.
+func (p *specState) strayedBy(inst *instance) *typesv1.Origin {
+	if !inst.history.has(inst.seq) {
+		return nil
+	}
+	last := inst.history.at(inst.seq)
+	o := last.origin
+	if o == nil || !o.GetDeviates() && last.t.From != last.t.To {
+		return p.originAt(inst, inst.seq)
+	}
+	if o.GetDeviates() && p.model.Has(transitionOf(o.GetTransition())) { // accepted in the meantime
+		return &typesv1.Origin{Seq: o.GetSeq(), Transition: o.GetTransition()}
+	}
+	return o
+}
+
+// originAt describes a step of the history as the origin of a later one.
+func (p *specState) originAt(inst *instance, seq uint64) *typesv1.Origin {
+	st := inst.history.at(seq)
+	return &typesv1.Origin{Seq: seq, Transition: transitionProto(*st.t), Deviates: st.verdict != typesv1.Verdict_VERDICT_OK && !p.model.Has(*st.t)}
+}

@@ -1,0 +1,196 @@
+package fsm
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Outcome says whether a step was fine.
+type Outcome struct {
+	// Conformance is "ok", "new", "forbidden", "unclear" or "pending". It is empty if the verdict is no longer kept.
+	Conformance string
+	// Origin is the earlier step that explains a forbidden one, nil if there is none.
+	Origin *typesv1.Origin
+	// Proof is set if only the run of the instance shows that the step is forbidden.
+	Proof *typesv1.RunViolation
+}
+
+// facts returns what decides the conformance of a step by itself. p and j may be nil.
+func (p *specState) facts(t model.Transition, v typesv1.Verdict, j *typesv1.Judgement) conformance.Facts {
+	specified := p != nil && v != typesv1.Verdict_VERDICT_OK && p.specifies(judgedTransition(t, j))
+	return conformance.Facts{Verdict: v, Reason: j.GetReason(), Grade: j.GetGrade(), Specified: specified}
+}
+
+// recalled returns the conformance of a step of which only the request and the verdict are left. p may be nil.
+func (p *specState) recalled(t model.Transition, v typesv1.Verdict, proven bool) string {
+	f := p.facts(t, v, nil)
+	f.Proven = proven
+	if p != nil && lookup.Judges(p.definition) && v != typesv1.Verdict_VERDICT_OK {
+		// An allowed step has the graver verdict only in a model with gaps. In others, its cause forbade it.
+		_, reason := p.table().Find(t)
+		missing, _ := p.differences()
+		found := reason == "" || t.To == "" && p.table().Enables(t.From, t.Action)
+		f.Specified = v == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT || found && missing > 0
+	}
+	return conformance.Of(f)
+}
+
+// conformanceAt returns the conformance of a step of a history. If only the run shows that the step is forbidden, it
+// also returns the violation.
+func (p *specState) conformanceAt(h *history, run *trail, seq uint64) (string, *violation) {
+	st := h.at(seq)
+	f := p.facts(*st.t, st.verdict, st.judgement)
+	alone, v := conformance.Of(f), run.provedBy(seq)
+	if v == nil || alone == conformance.Forbidden && f.Reason != model.ReasonRunViolation {
+		return alone, nil
+	}
+	if f.Proven = v.record.GetWhileLearning() || h.leftModel(seq); !f.Proven {
+		return alone, nil
+	}
+	return conformance.Of(f), v
+}
+
+// outcomeAt returns the outcome of a step of a history, and its judgement in words.
+func (p *specState) outcomeAt(h *history, run *trail, seq uint64) (Outcome, *typesv1.Judgement) {
+	st := h.at(seq)
+	c, proof := p.conformanceAt(h, run, seq)
+	t := *st.t
+	if st.judgement.GetCauseSeq() != 0 {
+		t = p.ledFrom(st.judgement.GetCauseState(), t)
+	}
+	return Outcome{Conformance: c, Origin: st.origin, Proof: p.message(proof)}, p.inWords(t, st.judgement)
+}
+
+// conformanceOf returns the worst conformance of the steps of an instance.
+func (p *specState) conformanceOf(in *instance) string {
+	worst := conformance.Worse(conformance.OK, in.worst)
+	if in.awaiting > 0 {
+		worst = conformance.Worse(worst, conformance.Pending)
+	}
+	if in.offModel || in.trail != nil && len(in.trail.violations) > 0 { // in.worst lacks the steps of earlier feature levels
+		for seq := in.history.first; seq <= in.seq && worst != conformance.Forbidden; seq++ {
+			c, _ := p.conformanceAt(&in.history, in.trail, seq)
+			worst = conformance.Worse(worst, c)
+		}
+	}
+	return worst
+}
+
+// Outcome returns the outcome of the step that a report of a deviation or of a run violation is about, and its
+// judgement in words. For other reports it returns nothing.
+func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	p, t, j := s.spec(SpecKeyOf(r.GetSpec())), transitionOf(r.GetTransition()), r.GetJudgement()
+	f, o := p.facts(t, j.GetVerdict(), j), Outcome{Origin: r.GetOrigin()}
+	if r.GetRunViolation() != nil {
+		f.Proven, o.Proof = true, p.explain(r.GetRunViolation())
+	}
+	o.Conformance = conformance.Of(f)
+	return o, p.inWords(t, j)
+}
+
+// Allowed reports whether the specification allows the step that a report of a deviation is about.
+func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
+	o, _ := s.Outcome(r)
+	return o.Conformance == conformance.New
+}
+
+// rejects applies the error policy of the specification to the step of a result. By default it rejects only forbidden
+// steps, and it rejects none that a learning model took.
+func (p *specState) rejects(r *StepResult) bool {
+	var policy *typesv1.ErrorPolicy
+	if p != nil {
+		policy = p.definition.GetErrorPolicy()
+	}
+	switch r.Conformance {
+	case conformance.Forbidden:
+		learned := r.Verdict == typesv1.Verdict_VERDICT_OK && (r.Proof == nil || r.Proof.GetWhileLearning())
+		return !learned && rejectsForbidden(policy)
+	case conformance.New, conformance.Unclear:
+		f := p.facts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
+		gap := f.Specified || r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+		if gap && policy.GetCoverageGap() != typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
+			return policy.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_REJECT
+		}
+		return policy.GetDeviationStillEquivalent() == typesv1.ErrorAction_ERROR_ACTION_REJECT
+	}
+	return false
+}
+
+// rejectsForbidden applies the error policy to a step that the specification does not allow.
+func rejectsForbidden(p *typesv1.ErrorPolicy) bool {
+	return p.GetDeviationNotEquivalent() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
+}
+
+// inWords completes a judgement that the shard made itself. Such a judgement is stored without its explanation, so
+// that it takes little room, and releases may word it differently.
+func (p *specState) inWords(t model.Transition, j *typesv1.Judgement) *typesv1.Judgement {
+	if j.GetReason() == "" || j.GetExplanation() != "" {
+		return j
+	}
+	w := p.wordsFor(t, j.GetReason())
+	return &typesv1.Judgement{
+		Verdict: j.Verdict, Reason: j.Reason, WithPending: j.WithPending, BaselineEquivalent: j.BaselineEquivalent, Rule: j.Rule, Grade: j.Grade,
+		SpecVersion: j.SpecVersion, ModelVersion: j.ModelVersion, PendingVersion: j.PendingVersion,
+		CauseState: j.CauseState, CauseSeq: j.CauseSeq, MissingCauses: j.MissingCauses, Explanation: w.explanation, AllowedActions: w.actions,
+	}
+}
+
+const (
+	// maxPhrases bounds a phrasebook.
+	maxPhrases = 256
+	// maxAllowedActions bounds Judgement.AllowedActions.
+	maxAllowedActions = 20
+)
+
+// phrasebook keeps the words for recent deviations: a bad deploy repeats a few of them many times.
+type phrasebook struct {
+	mu    sync.Mutex // guards known
+	known map[phraseKey]phrase
+}
+
+type phraseKey struct {
+	t      model.Transition
+	reason string
+}
+
+type phrase struct {
+	explanation string
+	actions     []string
+}
+
+// wordsFor explains a reason that the shard gave itself. p may be nil.
+func (p *specState) wordsFor(t model.Transition, reason string) phrase {
+	switch {
+	case reason == model.ReasonRunViolation:
+		return phrase{explanation: fmt.Sprintf("The model has %s, but the specification does not allow it after the earlier steps of the instance.", t)}
+	case p == nil || p.definition == nil:
+		return phrase{explanation: lookup.New(nil).Explain(t, reason)}
+	case !lookup.Judges(p.definition) && reason == model.ReasonActionNotInSpec: // the state may have a name of the model's own
+		return phrase{explanation: fmt.Sprintf("Specification %q has no action %q.", p.key.Name, t.Action)}
+	}
+	book, key := p.phrases, phraseKey{t, reason}
+	book.mu.Lock()
+	defer book.mu.Unlock()
+	w, ok := book.known[key]
+	if ok {
+		return w
+	}
+	w.explanation = p.table().Explain(t, reason)
+	if reason != model.ReasonAllowed {
+		w.actions = p.table().Actions(t.From)
+		w.actions = w.actions[:min(len(w.actions), maxAllowedActions)]
+	}
+	if book.known == nil || len(book.known) == maxPhrases {
+		book.known = map[phraseKey]phrase{}
+	}
+	book.known[key] = w
+	return w
+}

@@ -1,0 +1,293 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spexio/spex/fsm/reports"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/fsm/versioned"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// Restore replaces the state by that of a snapshot. If Restore returns an error, it has not changed the state.
+func (s *Shard) Restore(r io.Reader) error {
+	next := &shardRestore{Shard: NewShard(), strings: map[string]string{}}
+	if err := snapshot.Read(r, next.decode); err != nil {
+		return fmt.Errorf("restore shard: %w", err)
+	}
+	if err := next.finish(); err != nil {
+		return fmt.Errorf("restore shard: %w: %w", ErrSnapshot, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.applied, s.now, s.ledTerm, s.stage = next.applied, next.now, next.ledTerm, next.stage
+	s.records, s.expiring, s.specs, s.awaiting = next.records, next.expiring, next.specs, next.awaiting
+	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
+	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
+	s.deadlines, s.soonest, s.retention, s.tallies = next.deadlines, next.soonest, next.retention, next.tallies
+	s.restore = next.restore
+	return nil
+}
+
+// shardRestore builds a shard from records. History and window records belong to the instance record before
+// them, model and deviation records to the specification record before them.
+type shardRestore struct {
+	*Shard
+	header bool
+	// merge is set for records of a backup, which a shard with other records takes.
+	merge bool
+	spec  *specState
+	rec   *record
+	// packed is the last record, if the shard has packed it.
+	packed *record
+	// strings has the strings that instances share. steps and seen are buffers.
+	strings map[string]string
+	steps   []step
+	seen    []requests.Request
+}
+
+// decode restores an encoded record.
+func (b *shardRestore) decode(raw []byte) error {
+	if done, err := b.quick(raw); done {
+		return err
+	}
+	return snapshot.Decode(raw, b.apply)
+}
+
+// flush stores the current record, which is complete now. It checks the conditions that Apply relies on: a
+// replica must not begin with a state at which it would stop later.
+func (b *shardRestore) flush() error {
+	r := b.rec
+	if r == nil {
+		return nil
+	}
+	b.rec = nil
+	switch in := r.live; {
+	case in == nil:
+	case b.undefined(in.spec):
+		return fmt.Errorf("the instance %q has a specification that the snapshot does not have", r.key.ID)
+	case in.history.first == 0 || in.history.len() == 0 && in.seq != 1 || in.history.first+uint64(in.history.len())-1 != in.seq:
+		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.key.ID, in.seq)
+	}
+	if b.merge {
+		b.store(r)
+		return nil
+	}
+	old, replaced := b.records.load(r) // the records arrive in the order of their keys
+	b.countUse(r, old, replaced)
+	if r.live == nil {
+		b.expiring.Set(r.expiry())
+		return nil
+	}
+	b.live++
+	b.schedule(r.key, r.live)
+	if r.slot == nil {
+		b.packed = r
+	}
+	return nil
+}
+
+func (b *shardRestore) undefined(key SpecKey) bool {
+	p := b.Shard.spec(key)
+	return p == nil || p.definition == nil
+}
+
+// finish completes the shard after the last record.
+func (b *shardRestore) finish() error {
+	if err := b.flush(); err != nil {
+		return err
+	}
+	if !b.header {
+		return errors.New("no header")
+	}
+	err := each(b.awaiting, func(w *awaitingStep) error {
+		if b.undefined(w.spec) {
+			return fmt.Errorf("a step of %q awaits a verdict by a specification that the snapshot does not have", w.ref.ID)
+		}
+		return nil
+	})
+	if item, ok := b.outbox.Max(); ok && item.GetId() >= b.nextOutbox {
+		err = errors.Join(err, errors.New("an item of the outbox has an id that was not assigned yet"))
+	}
+	if b.reports.Ahead() {
+		err = errors.Join(err, errors.New("a report has an id that was not assigned yet"))
+	}
+	return err
+}
+
+func (b *shardRestore) apply(r *statev1.Record) error {
+	head, ok := r.GetKind().(*statev1.Record_ShardHeader)
+	if ok == b.header {
+		return errHeader
+	}
+	if ok {
+		h := head.ShardHeader
+		b.header = true
+		b.applied, b.now, b.ledTerm, b.nextOutbox = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
+		b.reports.SetNumbers(reports.Numbers{
+			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),
+			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(),
+		})
+		b.retention = retention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
+		b.restore.set(h.GetRestore(), h.GetRestoredAt())
+		return nil
+	}
+	switch kind := r.GetKind().(type) {
+	case *statev1.Record_Stage:
+		return b.stage.Restore(kind.Stage)
+	case *statev1.Record_Spec:
+		c := kind.Spec
+		b.spec = newSpecState(SpecKeyOf(c.GetSpec()))
+		b.spec.define(c.GetSpecification())
+		if err := b.spec.installFrontiers(c.GetFrontierTable()); err != nil {
+			return err
+		}
+		b.spec.mode, b.spec.modeRevision = c.GetMode(), c.GetModeRevision()
+		b.spec.modelVersion, b.spec.pendingVersion = c.GetModelVersion(), c.GetPendingVersion()
+		b.spec.droppedAt, b.spec.overflow = c.GetDroppedAt(), c.GetOverflow()
+		if old := b.specs[b.spec.key]; old != nil {
+			b.spec.uses = old.uses
+		}
+		b.specs[b.spec.key] = b.spec
+	case *statev1.Record_Model:
+		return b.restoreModel(kind.Model)
+	case *statev1.Record_Deviation:
+		if b.spec == nil {
+			return fmt.Errorf("a deviation comes before its specification")
+		}
+		b.spec.deviations.Set(restoreDeviation(kind.Deviation))
+	case *statev1.Record_Instance:
+		if err := b.flush(); err != nil {
+			return err
+		}
+		b.rec = restoreInstance(kind.Instance)
+		if b.rec.live != nil {
+			var err error
+			b.rec.live.trail, err = b.Shard.spec(b.rec.spec).restoreTrail(kind.Instance)
+			return err
+		}
+	case *statev1.Record_History:
+		return b.restoreHistory(kind.History)
+	case *statev1.Record_Window:
+		return b.restoreWindow(kind.Window)
+	case *statev1.Record_Awaiting:
+		w := kind.Awaiting
+		t := transitionOf(w.GetTransition())
+		if b.merge && b.undefined(SpecKeyOf(w.GetSpec())) {
+			return fmt.Errorf("a step of %q awaits a verdict by a specification that the shard does not have", w.GetStep().GetKey().GetId())
+		}
+		b.awaiting.Set(&awaitingStep{ref: StepRefOf(w.GetStep()), spec: SpecKeyOf(w.GetSpec()), transition: &t, settled: w.GetSettled(), modelVersion: w.GetModelVersion(), pendingVersion: w.GetPendingVersion(), cause: w.GetCauseSeq(), missing: w.GetMissingCauses()})
+	case *statev1.Record_Held:
+		b.restoreHeld(kind.Held)
+	case *statev1.Record_Tally:
+		b.tallies.Restore(kind.Tally)
+	case *statev1.Record_Outbox:
+		if b.merge {
+			b.sendAgain(kind.Outbox)
+			return nil
+		}
+		b.outbox.Set(kind.Outbox)
+	case *statev1.Record_Report:
+		b.reports.Restore(kind.Report)
+	default:
+		return fmt.Errorf("%T does not belong in the snapshot of a shard", kind)
+	}
+	return nil
+}
+
+func (b *shardRestore) restoreModel(m *statev1.ModelRecord) error {
+	if b.spec == nil {
+		return fmt.Errorf("the transitions of a model come before its specification")
+	}
+	sets := map[statev1.ModelRecord_Set]versioned.Set{
+		statev1.ModelRecord_SET_MODEL: b.spec.model, statev1.ModelRecord_SET_LEARNED: b.spec.learned, statev1.ModelRecord_SET_PENDING: b.spec.pending,
+		statev1.ModelRecord_SET_ACCEPTED: b.spec.accepted,
+	}
+	b.spec.derived = &derived{}
+	set, ok := sets[m.GetSet()]
+	if !ok {
+		return fmt.Errorf("this build does not know the set of transitions %d", m.GetSet())
+	}
+	for _, v := range m.GetTransitions() {
+		if v.GetRemovedVersion() != 0 {
+			set.RestoreRetired(transitionOf(v.GetTransition()), v.GetVersion(), v.GetRemovedVersion())
+			continue
+		}
+		set.Add(transitionOf(v.GetTransition()), v.GetVersion())
+	}
+	return nil
+}
+
+func restoreDeviation(d *statev1.DeviationRecord) *deviation {
+	return &deviation{
+		t: transitionOf(d.GetTransition()), verdict: d.GetVerdict(), reason: d.GetReason(), explanation: d.GetExplanation(), grade: d.GetGrade(), count: d.GetCount(),
+		first: StepRefOf(d.GetFirst()), firstAt: d.GetFirstTime(), last: StepRefOf(d.GetLast()), lastAt: d.GetLastTime(),
+		order: d.GetOrder(), joint: d.GetJoint(), run: d.GetRunViolation(), firstEvent: d.GetFirstEventTime(), lastEvent: d.GetLastEventTime(),
+		consequences: d.GetConsequences(), storedAt: d.GetLastStoredTime(),
+	}
+}
+
+func restoreInstance(r *statev1.InstanceRecord) *record {
+	rec := &record{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), window: requests.Window{EvictedThrough: r.GetEvictedThrough()}, lost: r.GetLost()}
+	if n := min(len(r.GetAheadTimes()), len(r.GetAheadHashes())); n > 0 {
+		ahead := make([]requests.Ahead, n)
+		for i := range ahead {
+			ahead[i] = requests.Ahead{Time: r.GetAheadTimes()[i], Hash: r.GetAheadHashes()[i]}
+		}
+		rec.window.SetAhead(ahead)
+	}
+	if r.GetLive() {
+		rec.live = &instance{
+			incarnation: r.GetIncarnation(), spec: rec.spec, meta: r.GetMeta(), createdAt: r.GetCreatedAt(),
+			seq: r.GetSeq(), state: r.GetState(), history: history{first: r.GetFirstKept()}, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
+			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(),
+		}
+	}
+	return rec
+}
+
+func (b *shardRestore) restoreHistory(h *statev1.HistoryRecord) error {
+	if b.rec == nil || b.rec.live == nil {
+		return fmt.Errorf("a history comes before its instance")
+	}
+	in := b.rec.live
+	spec := b.Shard.spec(in.spec)
+	for _, st := range h.GetSteps() {
+		t := transitionOf(st.GetTransition())
+		next := step{t: &t, time: st.GetTime(), eventTime: st.GetEventTime(), verdict: st.GetVerdict(), judgement: st.GetJudgement(), origin: st.GetOrigin(), timedOut: st.GetTimedOut()}
+		if seq := next.origin.GetSeq(); next.origin != nil && seq >= in.history.first && !in.history.has(seq) {
+			return fmt.Errorf("a step of the instance %q has the origin %d, which is no earlier step", b.rec.key.ID, seq)
+		}
+		// Share the strings with the model again, as Apply did.
+		if spec != nil {
+			if v, ok := spec.model.Get(t); ok {
+				next.t = &v.Transition
+			} else if v, ok := spec.learned.Get(t); ok {
+				next.t = &v.Transition
+			}
+		}
+		in.history.append(next, in.history.len()+1)
+	}
+	return nil
+}
+
+func (b *shardRestore) restoreWindow(w *statev1.WindowRecord) error {
+	if b.rec == nil {
+		return fmt.Errorf("a request window comes before its identifier")
+	}
+	for _, e := range w.GetEntries() {
+		index := e.GetIndex()
+		if b.merge { // the old one is of another log
+			index = b.applied
+		}
+		b.rec.window.Push(requests.Request{
+			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),
+			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index,
+		})
+	}
+	return nil
+}

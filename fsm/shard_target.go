@@ -1,0 +1,77 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// targetOf returns the state to which a step leads that names none.
+func (s *Shard) targetOf(p *specState, rec *record, action string) (string, *Error) {
+	from := rec.live.state
+	switch to := s.targets(p, from, action); {
+	case len(to) == 1:
+		return to[0], nil
+	case len(to) > 1:
+		return "", Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			"the action %q leads from the state %q of %q to several states: name the one that the instance is in now, %s", action, from, rec.key.ID, wording.List(to, "or"))
+	case s.level >= LevelLookup && !s.looksUp(p) && p.leadsOn(from, action):
+		return "", Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			"the model has not seen where the action %q leads from the state %q of %q: name the state that the instance is in now", action, from, rec.key.ID)
+	}
+	return from, nil
+}
+
+// targets lists the states that an action may lead to: by the specification, by the model, or for a forbidden action,
+// by where it leads from other states.
+func (s *Shard) targets(p *specState, from, action string) []string {
+	if s.level < LevelLookup {
+		to, _ := p.places().Leads(from, action)
+		return to
+	}
+	table := p.table()
+	specified := table.Targets(from, action)
+	if len(specified) > 0 && s.looksUp(p) {
+		return specified
+	}
+	seen := p.seenTargets(from, action)
+	ownNames := len(seen) > 0 && !slices.ContainsFunc(seen, func(to string) bool {
+		return table.HasState(to) || p.accepted.Has(model.Transition{From: from, Action: action, To: to})
+	})
+	switch {
+	case len(specified) > 0 && !ownNames:
+		return specified
+	case len(seen) > 0:
+		return seen
+	}
+	if to, _ := p.places().Leads(from, action); len(to) == 1 {
+		return []string{table.Unmoved(model.Transition{From: from, Action: action, To: to[0]})}
+	}
+	return nil
+}
+
+// seenTargets lists the states to which an action leads in the model, sorted.
+func (p *specState) seenTargets(from, action string) []string {
+	to := p.model.Targets(from, action)
+	if p.mode != typesv1.ModelMode_MODEL_MODE_SEALED {
+		to = append(to, p.learned.Targets(from, action)...)
+		slices.Sort(to)
+	}
+	return to
+}
+
+// leadsOn reports whether, in a state with a name of the sealed model's own, the specification may take an action to
+// another state. Only the program knows what that state is called.
+func (p *specState) leadsOn(state, action string) bool {
+	table := p.table()
+	if p.mode != typesv1.ModelMode_MODEL_MODE_SEALED || table.HasState(state) || action == spec.Internal {
+		return false
+	}
+	return slices.ContainsFunc(p.standsFor(state), func(at string) bool {
+		to := table.Targets(at, action)
+		return len(to) > 0 && !slices.Contains(to, at)
+	})
+}

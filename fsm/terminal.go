@@ -1,0 +1,54 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/lookup"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// ending is whether an instance in a state has finished.
+type ending int
+
+const (
+	unfinished ending = iota
+	// doubtful: the model ends there, and the specification does not confirm it.
+	doubtful
+	finished
+)
+
+// endingOf tells whether a state is terminal. One that the specification can leave never is.
+func (s *Shard) endingOf(p *specState, state string) ending {
+	sealed := p.mode == typesv1.ModelMode_MODEL_MODE_SEALED
+	// Readers see level 0 between a snapshot and the next entry.
+	if s.level >= LevelLookup || s.level == 0 {
+		switch table := p.table(); {
+		case table.HasState(state) && !table.Final(state):
+			return unfinished
+		case table.HasState(state) && (lookup.Judges(p.definition) || sealed && p.model.Reaches(state) && !p.continuesFrom(state)):
+			return finished
+		case !sealed || !p.ended(state):
+		case len(p.standsFor(state)) == 0:
+			return doubtful
+		case !slices.ContainsFunc(p.standsFor(state), table.Final):
+			return unfinished
+		}
+	}
+	switch {
+	case !p.ended(state):
+		return unfinished
+	case !sealed:
+		return doubtful
+	}
+	return finished
+}
+
+// ended reports whether the state is terminal as far as the model knows: a transition leads there and none leads
+// away. While the model learns, the transitions that the shard has learned count as part of the model. A state that
+// the model does not know at all is not terminal: an instance that left the model need not be finished.
+func (p *specState) ended(state string) bool {
+	if p.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
+		return p.model.Reaches(state) && !p.model.Leaves(state)
+	}
+	return (p.model.Reaches(state) || p.learned.Reaches(state)) && !p.model.Leaves(state) && !p.learned.Leaves(state)
+}

@@ -1,0 +1,68 @@
+// Package conformance says in one word whether a step was fine. Of is the only function that decides it: everything
+// that shows a step passes its result on. State machines store some results, so a change raises fsm.FeatureLevel.
+package conformance
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// The values of the field conformance.
+const (
+	// OK: the specification allows the step, or somebody has accepted it.
+	OK = "ok"
+	// New: the specification allows the step, and the sealed model did not have it.
+	New = "new"
+	// Pending: the step is held, or not judged yet.
+	Pending = "pending"
+	// Unclear: a learned model does not reach the state in which the step began.
+	Unclear = "unclear"
+	// Forbidden: the specification does not allow the step.
+	Forbidden = "forbidden"
+)
+
+// Facts are what is known about a step.
+type Facts struct {
+	Verdict typesv1.Verdict
+	// Reason and Grade are those of the judgement; they are empty if it is no longer kept.
+	Reason, Grade string
+	// Specified is set if the specification has the transition with the same names.
+	Specified bool
+	// Proven is set if the step violates the specification together with others: those of its run, or other deviations.
+	Proven bool
+}
+
+// Of returns the conformance of a step. It is empty if the verdict is not known.
+func Of(f Facts) string {
+	switch {
+	case f.Verdict == typesv1.Verdict_VERDICT_PENDING:
+		return Pending
+	case f.Proven, f.Reason == model.ReasonActionNotInSpec:
+		return Forbidden
+	case f.Verdict == typesv1.Verdict_VERDICT_UNSPECIFIED:
+		return ""
+	case f.Verdict == typesv1.Verdict_VERDICT_OK:
+		return OK
+	case model.Allowed(f.Specified, f.Grade, f.Reason):
+		return New
+	case f.Reason == model.ReasonUnreachableSource,
+		f.Verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && f.Reason != model.ReasonActionNotEnabled:
+		return Unclear
+	}
+	return Forbidden
+}
+
+var bySeverity = [...]string{"", OK, New, Pending, Unclear, Forbidden}
+
+// Severity orders conformances: the worse, the higher.
+func Severity(c string) int { return slices.Index(bySeverity[:], c) }
+
+// Worse returns the worse of two conformances.
+func Worse(a, b string) string {
+	if Severity(b) > Severity(a) {
+		return b
+	}
+	return a
+}

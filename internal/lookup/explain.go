@@ -1,0 +1,130 @@
+package lookup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/model"
+	"github.com/spexio/spex/spec"
+)
+
+// Actions returns the actions that the specification allows in a state, sorted.
+func (t *Table) Actions(state string) []string {
+	var all []string
+	for i, s := range t.split(state) {
+		for _, near := range t.parts[i].closure([]string{s}, nil) {
+			all = append(all, t.parts[i].offers[near]...)
+		}
+	}
+	return slices.DeleteFunc(distinct(all), func(action string) bool { return len(t.parts) > 1 && !t.Enables(state, action) })
+}
+
+// Explain says why a step is forbidden, for a reason that Find returned, or that it is new, for model.ReasonAllowed.
+func (t *Table) Explain(step model.Transition, reason string) string {
+	switch {
+	case t.initial == "":
+		return describe(step) + " deviated from a version of the specification that is retired."
+	case reason == model.ReasonAllowed:
+		return t.explainNew(step)
+	case step.Action == spec.Initialisation:
+		return fmt.Sprintf("Instances of specification %q begin in state %q, not in %q.%s", t.whole.name, t.initial, step.To, t.suggestState(step.To, []string{t.initial}))
+	case reason == model.ReasonWrongTarget:
+		to := t.Targets(step.From, step.Action)
+		return fmt.Sprintf("%s leads from %q to %s, not to %q.%s", subject(step), step.From, wording.List(to, "or"), step.To, t.suggestState(step.To, to))
+	}
+	var why []string
+	hint := ""
+	if reason == model.ReasonActionNotInSpec {
+		why, hint = []string{fmt.Sprintf("the specification has no action %q", step.Action)}, suggest(step.Action, t.whole.actions)
+	} else if parts := t.refusal(step); parts != "" {
+		why = []string{parts}
+	}
+	return fmt.Sprintf("%s is not allowed: %s.%s", describe(step), strings.Join(append(why, t.choices(step.From)), "; "), hint)
+}
+
+// Misnaming explains an element of Match.Misnamed.
+func (t *Table) Misnaming(step model.Transition, standsFor []string) string {
+	return fmt.Sprintf("The model has %s, but there specification %q is in state %s, and %q is another of its states. If the program uses the names of the specification, this is a bug: set `model: specification` to have it reported.",
+		step, t.whole.name, wording.List(standsFor, "or"), step.To)
+}
+
+func subject(step model.Transition) string {
+	if step.Action == spec.Internal {
+		return "An internal step"
+	}
+	return fmt.Sprintf("Action %q", step.Action)
+}
+
+func describe(step model.Transition) string {
+	return fmt.Sprintf("%s from state %q to %q", subject(step), step.From, step.To)
+}
+
+func (t *Table) explainNew(step model.Transition) string {
+	what := fmt.Sprintf("%q from state %q to %q", step.Action, step.From, step.To)
+	switch {
+	case step.Action == spec.Initialisation:
+		what = fmt.Sprintf("an instance begins in state %q", step.To)
+	case step.Action == spec.Internal:
+		what = fmt.Sprintf("an internal step from state %q to %q", step.From, step.To)
+	case t.OnlyInParts(step.From):
+		var takers []string
+		for _, g := range t.parts {
+			if g.takes(step.Action) {
+				takers = append(takers, g.name)
+			}
+		}
+		return fmt.Sprintf("%s is allowed by the part %s. Only an earlier step was wrong: specification %q never reaches state %q.", describe(step), wording.List(takers, "and"), t.whole.name, step.From)
+	}
+	return fmt.Sprintf("First time seen: %s. Specification %q allows it.", what, t.whole.name)
+}
+
+// choices says what the specification allows in a state.
+func (t *Table) choices(state string) string {
+	switch actions := t.Actions(state); {
+	case !t.HasState(state):
+		return fmt.Sprintf("specification %q has no state %q", t.whole.name, state)
+	case len(actions) == 0:
+		return fmt.Sprintf("in that state specification %q allows no further step", t.whole.name)
+	default:
+		return fmt.Sprintf("in that state specification %q allows only %s", t.whole.name, wording.List(actions, "and"))
+	}
+}
+
+// refusal names the parts that cannot take the action of a step; it is empty without parts.
+func (t *Table) refusal(step model.Transition) string {
+	var parts []string
+	for i, s := range t.split(step.From) {
+		if g := t.parts[i]; g != t.whole && g.takes(step.Action) && len(g.after(s, step.Action)) == 0 && len(parts) < wording.MaxListed {
+			parts = append(parts, fmt.Sprintf("the part %q is in state %q", g.name, s))
+		}
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s, where %q is not possible", strings.Join(parts, " and "), step.Action)
+}
+
+// suggestState suggests one of the right states for a state that the specification lacks.
+func (t *Table) suggestState(state string, right []string) string {
+	if t.HasState(state) {
+		return ""
+	}
+	return suggest(state, right)
+}
+
+// maxCompared bounds the pairs of bytes that one suggestion compares, roughly.
+const maxCompared = 1 << 17
+
+// suggest returns a sentence, with a leading blank, if one of the names is near the word.
+func suggest(word string, names []string) string {
+	near := wording.Suggest(word, names[:min(len(names), maxCompared/(1+len(word)*len(word)))])
+	if i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, word) }); i >= 0 {
+		near = names[i]
+	}
+	if near == "" {
+		return ""
+	}
+	return fmt.Sprintf(" Did you mean %q?", near)
+}

@@ -1,0 +1,137 @@
+package lookup
+
+import (
+	"maps"
+	"slices"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// graph is one transition system: a part of a specification, or the whole. All its lists are sorted.
+type graph struct {
+	name    string
+	targets map[exit][]string
+	// offers has the actions that leave each state, and an empty list for a final state.
+	offers map[string][]string
+	// moves has every action, and whether it ever changes the state.
+	moves   map[string]bool
+	actions []string
+}
+
+// exit is an action in a state.
+type exit struct{ state, action string }
+
+func newGraph(name, initial string, transitions []*typesv1.Transition) *graph {
+	g := &graph{name: name, targets: map[exit][]string{}, offers: map[string][]string{}, moves: map[string]bool{}}
+	if initial != "" {
+		g.offers[initial] = nil
+	}
+	for _, t := range transitions {
+		at := exit{t.GetFrom(), t.GetAction()}
+		g.targets[at] = append(g.targets[at], t.GetTo())
+		g.offers[at.state] = append(g.offers[at.state], at.action)
+		if !g.knows(t.GetTo()) {
+			g.offers[t.GetTo()] = nil
+		}
+		g.moves[at.action] = g.moves[at.action] || at.state != t.GetTo()
+	}
+	for at, to := range g.targets {
+		g.targets[at] = distinct(to)
+	}
+	for state, actions := range g.offers {
+		g.offers[state] = distinct(actions)
+	}
+	g.actions = slices.Sorted(maps.Keys(g.moves))
+	return g
+}
+
+func distinct(names []string) []string {
+	slices.Sort(names)
+	return slices.Clip(slices.Compact(names))
+}
+
+func (g *graph) knows(state string) bool {
+	_, ok := g.offers[state]
+	return ok
+}
+
+// takes reports whether the graph has a visible action, and so takes part in every step with it.
+func (g *graph) takes(action string) bool {
+	_, ok := g.moves[action]
+	return ok && action != spec.Internal
+}
+
+// closure returns distinct states, followed by those that internal steps reach from them, the nearest first. If before
+// is not nil, it gets the state before each one that was reached.
+func (g *graph) closure(states []string, before map[string]string) []string {
+	if !g.moves[spec.Internal] {
+		return states
+	}
+	all, seen := slices.Clone(states), make(map[string]bool, len(states))
+	for _, s := range states {
+		seen[s] = true
+	}
+	for i := 0; i < len(all); i++ {
+		for _, to := range g.targets[exit{all[i], spec.Internal}] {
+			if seen[to] {
+				continue
+			}
+			seen[to], all = true, append(all, to)
+			if before != nil {
+				before[to] = all[i]
+			}
+		}
+	}
+	return all
+}
+
+// after returns the targets of an action in a state, and in the states that internal steps reach from it.
+func (g *graph) after(state, action string) []string {
+	if !g.moves[spec.Internal] {
+		return g.targets[exit{state, action}]
+	}
+	var to []string
+	for _, s := range g.closure([]string{state}, nil) {
+		to = append(to, g.targets[exit{s, action}]...)
+	}
+	return distinct(to)
+}
+
+// nearest is like after, but takes no internal step first if the state itself has the action.
+func (g *graph) nearest(state, action string) []string {
+	if to := g.targets[exit{state, action}]; len(to) > 0 {
+		return to
+	}
+	return g.after(state, action)
+}
+
+// silentWay returns the states of a shortest way of internal steps from one of the given states to one for which
+// arrived returns true, with both ends. It returns nil if there is none.
+func (g *graph) silentWay(from []string, arrived func(string) bool) []string {
+	before := map[string]string{}
+	all := g.closure(from, before)
+	i := slices.IndexFunc(all, arrived)
+	if i < 0 {
+		return nil
+	}
+	var way []string
+	for s, more := all[i], true; more; s, more = before[s] {
+		way = append(way, s)
+	}
+	slices.Reverse(way)
+	return way
+}
+
+// way returns the states through which the graph comes from one state to another with an action: those before the
+// action, and those after it. If the graph does not take the action, it stays during it. after is nil if there is no way.
+func (g *graph) way(from, action, to string) (before, after []string) {
+	start, isTarget := []string{from}, func(s string) bool { return s == to }
+	if !g.takes(action) {
+		return start, g.silentWay(start, isTarget)
+	}
+	if after = g.silentWay(g.after(from, action), isTarget); after == nil {
+		return nil, nil
+	}
+	return g.silentWay(start, func(s string) bool { return slices.Contains(g.targets[exit{s, action}], after[0]) }), after
+}

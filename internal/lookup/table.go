@@ -1,0 +1,198 @@
+// Package lookup finds steps in a specification by the names of their states. Internal steps of the specification may
+// lie before and after the action of a step. Each part of a specification is asked in its own state, so that the others
+// can continue after one of them has gone wrong.
+//
+// State machines call the package while they apply a step. So a change of any result raises fsm.FeatureLevel, except
+// for the sentences and lists of explain.go, which are never stored.
+package lookup
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// separator stands between the states of the parts in a state of the whole.
+const separator = ", "
+
+// Table is a specification prepared for look-ups. It is immutable. Callers must not change the slices that it returns.
+type Table struct {
+	initial string
+	whole   *graph
+	// parts has only whole if the specification has no parts.
+	parts []*graph
+}
+
+// New prepares a valid specification. For nil it returns a table that knows nothing.
+func New(s *typesv1.Specification) *Table {
+	t := &Table{initial: s.GetInitialState(), whole: newGraph(s.GetName(), s.GetInitialState(), s.GetTransitions())}
+	for _, p := range s.GetParts() {
+		t.parts = append(t.parts, newGraph(p.GetName(), p.GetInitialState(), p.GetTransitions()))
+	}
+	if t.parts == nil {
+		t.parts = []*graph{t.whole}
+	}
+	return t
+}
+
+// Judges reports whether the steps of a specification are looked up, instead of being compared with a learned model.
+func Judges(s *typesv1.Specification) bool {
+	return s.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
+}
+
+// split returns the state of each part, or nil for a state that the specification lacks.
+func (t *Table) split(state string) []string {
+	states := strings.SplitN(state, separator, len(t.parts))
+	if !slices.EqualFunc(t.parts, states, (*graph).knows) {
+		return nil
+	}
+	return states
+}
+
+// HasState reports whether the specification has a state. With parts, it has every combination of their states.
+func (t *Table) HasState(state string) bool {
+	return t.whole.knows(state) || len(t.parts) > 1 && t.split(state) != nil
+}
+
+// OnlyInParts reports whether a state is a combination that the parts never reach by allowed steps.
+func (t *Table) OnlyInParts(state string) bool { return !t.whole.knows(state) && t.HasState(state) }
+
+// HasAction reports whether the specification has an action. Every specification has the reserved ones.
+func (t *Table) HasAction(action string) bool {
+	return action == spec.Internal || action == spec.Initialisation ||
+		slices.ContainsFunc(t.parts, func(g *graph) bool { return g.takes(action) })
+}
+
+// Final reports whether the specification ends in a state: it has the state, and no transition from it.
+func (t *Table) Final(state string) bool {
+	if t.whole.knows(state) {
+		return len(t.whole.offers[state]) == 0
+	}
+	return slices.EqualFunc(t.parts, t.split(state), func(g *graph, s string) bool { return len(g.offers[s]) == 0 })
+}
+
+// Enables reports whether the specification can take an action in a state, perhaps after internal steps.
+func (t *Table) Enables(state, action string) bool {
+	states, some := t.split(state), false
+	for i, s := range states {
+		can := len(t.parts[i].nearest(s, action)) > 0
+		if !can && t.parts[i].takes(action) {
+			return false
+		}
+		some = some || can
+	}
+	return some
+}
+
+// Find looks a step up. If the specification forbids it, reason is one of the reasons of package model. Otherwise path
+// has the transitions that the step stands for: none for an internal step that changes nothing.
+func (t *Table) Find(step model.Transition) (path []model.Transition, reason string) {
+	switch {
+	case step.Action == spec.Initialisation:
+		if path, ok := t.path(model.Transition{From: t.initial, Action: spec.Internal, To: step.To}); ok {
+			return append(path, model.Init(t.initial)), ""
+		}
+		return nil, model.ReasonMultipleInitial
+	case !t.HasAction(step.Action):
+		return nil, model.ReasonActionNotInSpec
+	case !t.HasState(step.From):
+		return nil, model.ReasonUnknownState
+	case slices.Contains(t.whole.targets[exit{step.From, step.Action}], step.To):
+		return []model.Transition{step}, ""
+	case step.Action == spec.Internal && step.From == step.To:
+		return nil, ""
+	case !t.Enables(step.From, step.Action):
+		return nil, model.ReasonActionNotEnabled
+	}
+	if path, ok := t.path(step); ok {
+		return path, ""
+	}
+	return nil, model.ReasonWrongTarget
+}
+
+// path joins the ways of the parts: their internal steps before the action, the action, and those after it.
+func (t *Table) path(step model.Transition) (path []model.Transition, ok bool) {
+	at, to := t.split(step.From), t.split(step.To)
+	if at == nil || to == nil {
+		return nil, false
+	}
+	before, after := make([][]string, len(at)), make([][]string, len(at))
+	for i, g := range t.parts {
+		if before[i], after[i] = g.way(at[i], step.Action, to[i]); after[i] == nil {
+			return nil, false
+		}
+	}
+	last := step.From
+	add := func(action string) {
+		next := strings.Join(at, separator)
+		path, last = append(path, model.Transition{From: last, Action: action, To: next}), next
+	}
+	walk := func(ways [][]string) {
+		for i, way := range ways {
+			for _, at[i] = range way[1:] {
+				add(spec.Internal)
+			}
+		}
+	}
+	walk(before)
+	if step.Action != spec.Internal {
+		for i := range at {
+			at[i] = after[i][0]
+		}
+		add(step.Action)
+	}
+	walk(after)
+	return path, true
+}
+
+// maxTargets bounds the combinations that Targets builds from the targets of parts.
+const maxTargets = 64
+
+// Targets returns the states to which an allowed action leads from a state, and nil for a forbidden one. It assumes
+// internal steps only where the action needs them.
+func (t *Table) Targets(state, action string) []string {
+	if to := t.whole.targets[exit{state, action}]; len(to) > 0 || !t.Enables(state, action) {
+		return to
+	}
+	var all []string
+	if action != spec.Internal {
+		all = []string{state}
+	}
+	for i, s := range t.split(state) {
+		to := t.parts[i].nearest(s, action)
+		if action == spec.Internal { // one part alone takes it
+			all = append(all, t.moved([]string{state}, i, to)...)
+		} else if len(to) > 0 {
+			all = t.moved(all, i, to)
+		}
+	}
+	return distinct(all)
+}
+
+// moved returns the states of the whole that result if one part moves to each of the targets.
+func (t *Table) moved(states []string, part int, targets []string) (all []string) {
+	for _, state := range states {
+		at := t.split(state)
+		for _, at[part] = range targets[:min(len(targets), maxTargets-len(all))] {
+			all = append(all, strings.Join(at, separator))
+		}
+	}
+	return all
+}
+
+// Unmoved corrects the guessed target of a forbidden step: a part stays where it is if the action never changes its state.
+func (t *Table) Unmoved(step model.Transition) string {
+	from, to := t.split(step.From), t.split(step.To)
+	if from == nil || to == nil || step.Action == spec.Internal {
+		return step.From
+	}
+	for i, g := range t.parts {
+		if !g.moves[step.Action] {
+			to[i] = from[i]
+		}
+	}
+	return strings.Join(to, separator)
+}

@@ -1,0 +1,32 @@
+package model
+
+import "slices"
+
+// judgeApart corrects the judgement about a step for the accepted transitions of the model. If the model is not
+// equivalent, they may be the cause: then it would blame no step, or every step. An acceptance is about one transition,
+// so the reason comes from the model without them, unless only they lead to the step.
+func (c *Checker) judgeApart(t Transition, accepted []Transition, j *Judgement) {
+	if len(accepted) == 0 || j.Verdict != not || j.BaselineEquivalent {
+		return
+	}
+	apart := c.without(accepted).judge(t)
+	if apart.Reason == ReasonNoInitial || apart.Reason == ReasonUnreachableSource && j.Reason != ReasonMultipleInitial {
+		return
+	}
+	j.Reason, j.Explanation, j.AllowedActions = apart.Reason, apart.Explanation, apart.AllowedActions
+}
+
+// without returns the checker of the model without those accepted transitions that the specification does not have.
+func (c *Checker) without(accepted []Transition) *Checker {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.apart == nil || !same(c.accepted, accepted) {
+		own, sorted := ownTransitions(c.base.spec), Union(accepted)
+		rest := slices.DeleteFunc(Union(c.transitions()), func(t Transition) bool {
+			_, found := slices.BinarySearchFunc(sorted, t, Compare)
+			return found && !own[t]
+		})
+		c.apart, c.accepted = newChecker(c.base.spec, rest, c.limits), accepted
+	}
+	return c.apart
+}
