@@ -17,7 +17,7 @@ import (
 func explanation(o fsm.Outcome, j *typesv1.Judgement) string {
 	text := j.GetExplanation()
 	switch {
-	case o.Conformance == conformance.OK:
+	case o.Conformance == conformance.OK, o.Conformance == "":
 		return ""
 	case o.Conformance == conformance.Pending:
 		return "The step is stored and not judged yet: send the request again, or read the history."

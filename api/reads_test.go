@@ -170,7 +170,7 @@ func TestSortDeviations(t *testing.T) {
 		}
 		list = append(list, d)
 	}
-	sortDeviations(list, 0)
+	list = SelectDeviations(list, &spexv1.ListDeviationsRequest{Limit: 5})
 	var got []string
 	for _, d := range list {
 		got = append(got, fmt.Sprint(d.GetCount(), " ", d.GetSpec(), " ", d.GetSpecVersion(), " ", d.GetTransition().GetAction()))

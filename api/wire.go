@@ -4,7 +4,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/conformance"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -47,7 +46,7 @@ func AppendStepCommand(b []byte, principal string, r *spexv1.TransitionRequest, 
 // action; see StepResponse. It reports false, and appends nothing, if the answer has a part that only
 // package proto encodes.
 func AppendStepResponse(b []byte, shard uint32, r *fsm.StepResult, state string) ([]byte, bool) {
-	if r.Judgement != nil || r.RunViolation != nil || r.Held != nil || r.Context != nil || r.Rejected || r.OffModel || r.Conformance != conformance.OK {
+	if r.Judgement != nil || r.RunViolation != nil || r.Held != nil || r.Context != nil || r.Rejected || r.OffModel || explanation(r.Outcome, nil) != "" {
 		return b, false
 	}
 	b = appendUint(b, 3, r.Ref.Incarnation)

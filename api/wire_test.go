@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/conformance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -68,9 +69,13 @@ func TestAppendStepResponse(t *testing.T) {
 			r.Held = &fsm.HeldView{}
 		case 5:
 			r.Context = &fsm.StepContext{}
+		case 6:
+			r.Conformance = conformance.Pending
+		default:
+			r.Conformance = conformance.OK
 		}
 		want := StepResponse(9, r)
-		plain := r.Judgement == nil && r.RunViolation == nil && r.Held == nil && r.Context == nil && !r.Rejected && !r.OffModel
+		plain := r.Judgement == nil && r.RunViolation == nil && r.Held == nil && r.Context == nil && !r.Rejected && !r.OffModel && want.GetExplanation() == ""
 		data, ok := AppendStepResponse(nil, 9, r, r.State)
 		if ok != plain || !ok && len(data) > 0 {
 			t.Fatalf("encoded %t, %d bytes; want %t", ok, len(data), plain)

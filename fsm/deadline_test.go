@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // deadlines reads timeout=1h timeout-in-terminal prune=6h prunable=all|terminal|x,y timeouts=accept.
@@ -114,7 +115,8 @@ func compareDue(a, b Due) int {
 func (r *reference) refDeadline(in *refInstance, prune bool) (at int64, counts bool) {
 	sp := r.specs[in.spec]
 	last := in.steps[len(in.steps)-1]
-	ended := sp.ended(last.t.To)
+	open, final := sp.inSpecification(last.t.To)
+	ended := sp.ended(last.t.To) && !open
 	if !prune {
 		d := sp.def.GetTransitionTimeout()
 		return last.at + int64(d.AsDuration()), d != nil && !last.timedOut && (!ended || sp.def.GetTimeoutInTerminalStates())
@@ -125,11 +127,36 @@ func (r *reference) refDeadline(in *refInstance, prune bool) (at int64, counts b
 	case typesv1.PrunableStates_KIND_ALL:
 		return at, d != nil
 	case typesv1.PrunableStates_KIND_TERMINAL:
-		return at, d != nil && ended && sp.mode == sealed
+		return at, d != nil && ended && final && sp.mode == sealed
 	case typesv1.PrunableStates_KIND_LIST:
 		return at, d != nil && slices.Contains(p.GetStates(), last.t.To)
 	}
 	return at, false
+}
+
+// inSpecification reports whether a state stands only for states that the specification can leave, or for one in which it
+// ends. The specification has no internal steps.
+func (sp *refSpec) inSpecification(state string) (open, final bool) {
+	pairs := map[[2]string]bool{{"", ""}: true}
+	own := append(slices.Clone(sp.def.GetTransitions()), transitionProto(model.Init(sp.def.GetInitialState())))
+	for size := 0; size < len(pairs) && sp.mode == sealed; {
+		size = len(pairs)
+		for t := range sp.model {
+			for _, o := range own {
+				if pairs[[2]string{t.From, o.From}] && t.Action == o.Action || pairs[[2]string{t.From, o.To}] && t.Action == spec.Internal {
+					pairs[[2]string{t.To, o.To}] = true
+				}
+			}
+		}
+	}
+	named := slices.ContainsFunc(own, func(o *typesv1.Transition) bool { return o.To == state })
+	for _, o := range own {
+		if o.To == state || !named && pairs[[2]string{state, o.To}] {
+			leaves := slices.ContainsFunc(own, func(next *typesv1.Transition) bool { return next.From == o.To })
+			open, final = open || leaves, final || !leaves
+		}
+	}
+	return open && !final, final
 }
 
 // ended reports whether the model leads to a state and not away from it.
@@ -314,12 +341,12 @@ func TestSoonest(t *testing.T) {
 	l, s := newShardLog(t)
 	d := order()
 	d.TransitionTimeout = durationpb.New(time.Hour)
-	l.do(installCommand(orderKey, inline(t, content(d, model.Init("new"))), learning, 1))
+	l.do(installCommand(orderKey, inline(t, content(d, model.Init("fresh"))), learning, 1))
 	l.do(leadCommand(2))
 	if at, ok := s.Soonest(); ok {
 		t.Fatalf("an entry without deadlines has the soonest deadline %v", at)
 	}
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
 	if at, ok := s.Soonest(); !ok || !at.Equal(base.Add(time.Hour)) {
 		t.Fatalf("an initialisation has the soonest deadline %v, %t", at, ok)
 	}
@@ -328,7 +355,7 @@ func TestSoonest(t *testing.T) {
 	if due, next := s.Due(l.now, 1); len(due) != 0 || !next.IsZero() {
 		t.Fatalf("due are %v, next %v", due, next)
 	}
-	l.do(initCommand(key2, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.do(initCommand(key2, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
 	l.do(stepCommand(key2, "pay", "paid", &statev1.Step{}))
 	if at, ok := s.Soonest(); !ok || at.After(l.now) {
 		t.Fatalf("a learned step has the soonest deadline %v, %t", at, ok)

@@ -153,7 +153,7 @@ func (s *Shard) excuses(p *specState, in *instance, seq uint64, violates, learni
 		return false
 	}
 	// A sealed model that had all steps of a forbidden run had one of them by an acceptance, which may have expired.
-	return p.exempts(*st.t) || violates && !learning && !in.history.leftModel(seq) && (seq < in.seq || !in.offModel)
+	return p.exempts(*st.t) || violates && !learning && !in.history.leftModel(seq) && (seq < in.seq || !in.offModel && in.awaiting == 0)
 }
 
 // resume moves a trail past an excused step to a state. If the program continues from there as usual, the instance may be

@@ -106,6 +106,13 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 			if w.anywhere {
 				from = fs.Anywhere()
 			}
+			if leaves && fs.Follow(from, run[:len(run)-1]).Violation != model.NoViolation {
+				// The sealed model had a forbidden run, so somebody has answered for it.
+				if v := res.RunViolation; v != nil && v.GetSeq() != res.Ref.Seq {
+					rt.Fatalf("%v: %v blames a step of the model in %v", w.key, v, run)
+				}
+				return
+			}
 			want := fs.Follow(from, run)
 			if anywhere != w.anywhere || !got.Equal(want.Frontier) {
 				rt.Fatalf("%v: at %v (anywhere %t) after %v, want %v", w.key, got, anywhere, run, want.Frontier)

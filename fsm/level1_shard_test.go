@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -18,8 +19,8 @@ type oldShard struct {
 	ids   []Key
 }
 
-func newOldShard(t *testing.T, seed uint64) *oldShard {
-	o := &oldShard{oldLog: oldLog{T: t, m: NewShard(), fresh: func() applier { return NewShard() }, rand: rand.NewPCG(seed, 1), now: base}}
+func newOldShard(t *testing.T, seed uint64, level uint32, vary func(*oldLog, proto.Message)) *oldShard {
+	o := &oldShard{oldLog: oldLog{T: t, m: NewShard(), fresh: func() applier { return NewShard() }, rand: rand.NewPCG(seed, 1), now: base, level: level, vary: vary}}
 	o.draw = o.commands
 	for _, id := range []string{"1", "2", "3", "4"} {
 		o.ids = append(o.ids, Key{"a", id})

@@ -17,30 +17,34 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// goldenLevel1 has the states that a build of feature level 1 reached; commit 2ceab11 was the last such build.
-// To add worlds to it, copy the files level1*_test.go into a checkout of that commit, run this test there with
-// -release, and copy the file back.
-const goldenLevel1 = "testdata/level1.txt"
-
-var release = flag.Bool("release", false, "write the states that this build comes to by entries of feature level 1; no build of a newer level does")
+// testdata/levelN.txt has the states that a build of feature level N reached: commit 2ceab11 for level 1, b5c8301
+// for level 4. To add worlds to it, copy the files level*_test.go into a checkout of that commit, run the test of the
+// level there with -release, and copy the file back.
+var release = flag.Bool("release", false, "write the states that this build comes to by entries of its own feature level")
 
 // TestEntriesOfLevel1 compares the machines with those of feature level 1. During an upgrade of a cluster,
 // nodes of both builds apply the same entries, and after it a log may still begin with entries of level 1.
 func TestEntriesOfLevel1(t *testing.T) {
 	var got strings.Builder
 	for seed := range uint64(12) {
-		fmt.Fprintf(&got, "shard %d%s\n", seed, newOldShard(t, seed).run())
+		fmt.Fprintf(&got, "shard %d%s\n", seed, newOldShard(t, seed, 1, nil).run())
 		fmt.Fprintf(&got, "catalog %d%s\n", seed, newOldCatalog(t, seed).run())
 	}
+	compareWithLevel(t, 1, &got)
+}
+
+// compareWithLevel compares the digests of worlds with those that a build of the level reached.
+func compareWithLevel(t *testing.T, level int, got *strings.Builder) {
+	file := fmt.Sprintf("testdata/level%d.txt", level)
 	if *release {
-		if FeatureLevel != 1 {
-			t.Fatalf("this build has the feature level %d: only a build of level 1 can write these states", FeatureLevel)
+		if FeatureLevel != level {
+			t.Fatalf("this build has the feature level %d: only a build of level %d can write these states", FeatureLevel, level)
 		}
-		if err := os.WriteFile(goldenLevel1, []byte(got.String()), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(got.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	golden, err := os.ReadFile(goldenLevel1)
+	golden, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,13 +56,13 @@ func TestEntriesOfLevel1(t *testing.T) {
 		fields, old := strings.Fields(line), strings.Fields(want[i])
 		for n := 2; n < min(len(fields), len(old)); n++ {
 			if fields[n] != old[n] {
-				t.Errorf("%s %s: the states differ from those of feature level 1 somewhere in the entries %d to %d", fields[0], fields[1], (n-2)*digestEvery+1, (n-1)*digestEvery)
+				t.Errorf("%s %s: the states differ from those of the release somewhere in the entries %d to %d", fields[0], fields[1], (n-2)*digestEvery+1, (n-1)*digestEvery)
 				break
 			}
 		}
 	}
 	if n := len(strings.Split(got.String(), "\n")); n != len(want) {
-		t.Errorf("%d worlds, and %d are known from feature level 1", n, len(want))
+		t.Errorf("%d worlds, and %d are known from the release", n, len(want))
 	}
 }
 
@@ -67,7 +71,7 @@ const (
 	digestEvery = 20
 )
 
-// oldLog feeds a machine with entries of feature level 1. The commands that it draws must never change. So it
+// oldLog feeds a machine with entries of an earlier feature level. The commands that it draws must never change. So it
 // uses nothing of other tests or of the product that could change them.
 type oldLog struct {
 	*testing.T
@@ -80,6 +84,9 @@ type oldLog struct {
 	sum [sha256.Size]byte
 	// draw returns the commands of the next entry.
 	draw func() []*statev1.Command
+	// level is the feature level, 0 for the first. vary, if set, adds what the level has to each command and payload.
+	level uint32
+	vary  func(*oldLog, proto.Message)
 }
 
 func (l *oldLog) n(n int) int { return int(l.rand.Uint64() % uint64(n)) }
@@ -89,7 +96,12 @@ func (l *oldLog) of(words ...string) string { return words[l.n(len(words))] }
 func (l *oldLog) entry(cmds ...*statev1.Command) {
 	l.Helper()
 	l.index++
-	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: 1, TimeUnixNano: l.now.UnixNano(), Commands: cmds})
+	for _, cmd := range cmds {
+		if l.vary != nil {
+			l.vary(l, cmd)
+		}
+	}
+	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: max(l.level, 1), TimeUnixNano: l.now.UnixNano(), Commands: cmds})
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -130,6 +142,9 @@ func (l *oldLog) run() string {
 
 // payload wraps a message in place, or as an upload of two chunks, which come first.
 func (l *oldLog) payload(m proto.Message) (*statev1.Payload, []*statev1.Command) {
+	if l.vary != nil {
+		l.vary(l, m)
+	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
 		l.Fatal(err)

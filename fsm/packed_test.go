@@ -32,7 +32,16 @@ func TestPacked(t *testing.T) {
 				r.live.history.append(step{
 					t:    &model.Transition{From: names.Draw(rt, "from"), Action: names.Draw(rt, "action"), To: names.Draw(rt, "to")},
 					time: time.Draw(rt, "time"), eventTime: time.Draw(rt, "event"), verdict: verdict.Draw(rt, "verdict"),
+					timedOut: rapid.Bool().Draw(rt, "timed out"), origin: drawOrigin(rt, &r.live.history),
+					judgement: rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
 				}, maxPacked)
+			}
+			r.live.worst = names.Draw(rt, "worst")
+			if rapid.Bool().Draw(rt, "followed") {
+				r.live.trail = &trail{at: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, anywhere: rapid.Bool().Draw(rt, "anywhere"), from: r.live.history.first}
+				for range rapid.IntRange(0, 2).Draw(rt, "violations") {
+					r.live.trail.violations = append(r.live.trail.violations, &violation{record: &statev1.RunViolationRecord{Action: names.Draw(rt, "action")}})
+				}
 			}
 			r.live.seq = r.live.history.first + uint64(r.live.history.len()) - 1
 		}
@@ -47,7 +56,13 @@ func TestPacked(t *testing.T) {
 			e.ID, e.Hash, e.Index = names.Draw(rt, "id"), number.Draw(rt, "hash"), number.Draw(rt, "index")
 			r.window.Push(e)
 		}
+		for range rapid.IntRange(0, 2).Draw(rt, "lost") {
+			r.lost = append(r.lost, &statev1.LostStepRecord{RequestId: names.Draw(rt, "id")})
+		}
 		var p packer
+		if rapid.Bool().Draw(rt, "all numbers are taken") {
+			p.transitions.values, p.judgements.values = make([]*model.Transition, maxNumbered), make([]*typesv1.Judgement, maxSharedMessages)
+		}
 		packed, ok := p.pack(r)
 		if !ok {
 			rt.Fatal("the record cannot be packed")
@@ -60,6 +75,19 @@ func TestPacked(t *testing.T) {
 			rt.Fatalf("the summary is %+v, want %+v", got, want)
 		}
 	})
+}
+
+// drawOrigin returns no origin, one that the history has dropped, or one that it has.
+func drawOrigin(rt *rapid.T, h *history) *typesv1.Origin {
+	n := rapid.IntRange(-1, h.len()).Draw(rt, "origin")
+	if n < 0 {
+		return nil
+	}
+	o := &typesv1.Origin{Seq: h.first + uint64(n) - 1, Transition: transitionProto(payStep), Deviates: rapid.Bool().Draw(rt, "deviates")}
+	if h.has(o.Seq) {
+		o.Transition = transitionProto(*h.at(o.Seq).t)
+	}
+	return o
 }
 
 func recordBytes(t testing.TB, r *record) []byte {

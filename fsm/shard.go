@@ -266,7 +266,7 @@ func (s *Shard) record(key Key) *record { return s.records.get(key) }
 func (s *Shard) begin(commands int) {
 	s.answers = answers{left: commands}
 	s.soonest = noDeadline
-	if s.lastLevel != 0 && s.lastLevel != s.level {
+	if s.lastLevel < LevelLookup && s.level >= LevelLookup {
 		s.soonest = 0 // other deadlines may count now
 	}
 	s.lastLevel = s.level

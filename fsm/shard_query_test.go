@@ -62,6 +62,7 @@ func TestScanSaysWhatIsTerminal(t *testing.T) {
 		l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 		if i > 0 {
 			l.do(stepCommand(key, "pay", "paid", &statev1.Step{}))
+			l.do(stepCommand(key, "ship", "shipped", &statev1.Step{}))
 		}
 		if i > 1 {
 			l.do(deleteCommand(key, &statev1.DeleteInstance{}))

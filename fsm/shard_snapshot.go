@@ -24,6 +24,9 @@ func (s *Shard) Snapshot() Snapshot {
 	}
 	header.RequestWindowNanos, header.Tombstones, header.ForgottenThrough = int64(s.retention.window), s.retention.tombstones, s.retention.forgotten
 	header.Restore, header.RestoredAt = s.restore.state, s.restore.ended
+	if s.level >= LevelLookup {
+		header.FeatureLevel = s.level
+	}
 	stage := s.stage.Clone()
 	specs := s.sortedSpecs()
 	for i, p := range specs {

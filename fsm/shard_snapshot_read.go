@@ -29,7 +29,7 @@ func (s *Shard) Restore(r io.Reader) error {
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
 	s.deadlines, s.soonest, s.retention, s.tallies = next.deadlines, next.soonest, next.retention, next.tallies
-	s.restore = next.restore
+	s.restore, s.level, s.lastLevel = next.restore, next.level, next.level
 	return nil
 }
 
@@ -126,7 +126,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 	}
 	if ok {
 		h := head.ShardHeader
-		b.header = true
+		b.header, b.level = true, h.GetFeatureLevel()
 		b.applied, b.now, b.ledTerm, b.nextOutbox = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
 		b.reports.SetNumbers(reports.Numbers{
 			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),

@@ -20,8 +20,7 @@ const (
 // endingOf tells whether a state is terminal. One that the specification can leave never is.
 func (s *Shard) endingOf(p *specState, state string) ending {
 	sealed := p.mode == typesv1.ModelMode_MODEL_MODE_SEALED
-	// Readers see level 0 between a snapshot and the next entry.
-	if s.level >= LevelLookup || s.level == 0 {
+	if s.level >= LevelLookup {
 		switch table := p.table(); {
 		case table.HasState(state) && !table.Final(state):
 			return unfinished

@@ -14,15 +14,14 @@ import (
 // the step's Judgement.
 //
 // The result is about the step alone. The run of the instance can still prove a violation; see
-// Frontiers.
+// Frontiers. With ReasonUnreachableSource it only means that nothing speaks against the step: a
+// server calls such a step unclear, unless it is literal.
 func Allowed(literal bool, grade, reason string) bool {
 	switch reason {
-	case ReasonAllowed, ReasonBaselineNotEquivalent:
+	case ReasonAllowed, ReasonUnreachableSource, ReasonBaselineNotEquivalent:
 		return true
 	case ReasonActionNotInSpec, ReasonRunViolation:
 		return false
-	case ReasonUnreachableSource:
-		return literal // the model stays equivalent with any such step
 	case ReasonActionNotEnabled:
 		return literal // a part may forbid a step with which the model stays equivalent; see judgeByParts
 	}
@@ -32,9 +31,7 @@ func Allowed(literal bool, grade, reason string) bool {
 }
 
 // blames reports whether a reason says that something is wrong with the step itself.
-func blames(reason string) bool {
-	return reason != ReasonAllowed && reason != ReasonUnreachableSource && reason != ReasonBaselineNotEquivalent
-}
+func blames(reason string) bool { return !Allowed(false, "", reason) }
 
 // Literal reports whether the specification has a transition with the same names. For an
 // initialisation, it reports whether the specification begins in the same state.
@@ -135,10 +132,6 @@ func (c *Checker) completeJudgement(t Transition, j *Judgement) {
 		}
 		return
 	}
-	if !blames(j.Reason) && c.lacksAction(t) {
-		j.Reason, j.Explanation = ReasonActionNotInSpec, fmt.Sprintf("%s is not allowed: the specification has no action %q.", describe(t), t.Action)
-		return
-	}
 	if !Literal(c.base.spec, t) && (j.Verdict == not || j.Reason == ReasonUnreachableSource) {
 		if blames(j.Reason) && c.completedChecker() == c {
 			return
@@ -185,7 +178,11 @@ func (c *Checker) firstTime(t Transition) string {
 	}
 	seen := fmt.Sprintf("First time seen: %s from state %q to %q.", what, t.From, t.To)
 	if !literal && c.unreached(t) {
-		return fmt.Sprintf("%s Nothing that is known leads to state %q, so the step cannot be compared with specification %q.", seen, t.From, name)
+		unknown := fmt.Sprintf("%s Nothing that is known leads to state %q, so the step cannot be compared with specification %q", seen, t.From, name)
+		if c.lacksAction(t) {
+			unknown += fmt.Sprintf("; but the specification has no action %q", t.Action)
+		}
+		return unknown + "."
 	}
 	return fmt.Sprintf("%s Specification %q allows it.", seen, name)
 }
@@ -196,12 +193,12 @@ func (c *Checker) lacksAction(t Transition) bool {
 	return !isInit(t) && t.Action != spec.Internal && (!ok || label >= c.base.specLabels)
 }
 
-// unreached reports whether no allowed steps lead to the source of a step, even in the completed model.
+// unreached reports whether neither the model nor the completed model can reach the source of a step.
 func (c *Checker) unreached(t Transition) bool {
-	if l := c.locate(t); l.hasFrom && c.reachable(l.from) && c.equivalent() {
-		return false
-	}
-	full := c.completedChecker()
-	l := full.locate(t)
-	return !l.hasFrom || !full.reachable(l.from)
+	return !c.reaches(t.From) && !c.completedChecker().reaches(t.From)
+}
+
+func (c *Checker) reaches(state string) bool {
+	s, ok := c.lookup(state)
+	return ok && c.reachable(s)
 }

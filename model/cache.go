@@ -95,7 +95,8 @@ func (c *Cache[M, P]) Judgement(model M, pending P, t Transition) (Judgement, bo
 // Judge returns a judgement, from the cache if possible. If something is missing that the judgement
 // needs, Judge calls load, which may be slow, and passes on its error. Nothing is locked while load
 // runs or a judgement is computed, so two callers may compute the same judgement; both get the same
-// result.
+// result. The verdict is that of Checker.Judge. The reason differs where an accepted transition, or a
+// source that the model does not reach, would hide a forbidden step.
 func (c *Cache[M, P]) Judge(model M, pending P, t Transition, load func() (Versions, error)) (Judgement, error) {
 	if j, ok := c.Judgement(model, pending, t); ok {
 		return j, nil
@@ -119,6 +120,7 @@ func (c *Cache[M, P]) Judge(model M, pending P, t Transition, load func() (Versi
 	}
 	j := checker.JudgeWith(t, around.joint)
 	checker.judgeApart(t, around.accepted, &j)
+	checker.forbidUnknown(t, &j)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.joints.put(key, around)

@@ -134,7 +134,7 @@ func (c *Checker) explainJoint(j *Judgement, t Transition, joint *Checker) {
 	case j.Reason == ReasonUnreachableSource:
 		_, why := joint.reason(t, joint.Decide(t))
 		j.Explanation += " With the pending deviations it is not equivalent: " + why
-	case !Literal(c.base.spec, t):
+	case !Literal(c.base.spec, t) && !blames(j.Reason):
 		j.Reason = ReasonOptionLost
 		j.Explanation = fmt.Sprintf("%s is allowed by itself, but not together with the deviations pending on specification %q: with all of them the model can no longer make every choice of the specification.",
 			describe(t), name)

@@ -45,10 +45,11 @@ func Of(f Facts) string {
 		return ""
 	case f.Verdict == typesv1.Verdict_VERDICT_OK:
 		return OK
+	case f.Reason == model.ReasonUnreachableSource && !f.Specified:
+		return Unclear
 	case model.Allowed(f.Specified, f.Grade, f.Reason):
 		return New
-	case f.Reason == model.ReasonUnreachableSource,
-		f.Verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && f.Reason != model.ReasonActionNotEnabled:
+	case f.Verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && f.Reason != model.ReasonActionNotEnabled:
 		return Unclear
 	}
 	return Forbidden

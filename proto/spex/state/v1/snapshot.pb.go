@@ -538,8 +538,10 @@ type ShardHeader struct {
 	// Whether timeouts are a class of reports of their own, and the newest one that was dropped.
 	TimeoutsApart      bool   `protobuf:"varint,230,opt,name=timeouts_apart,json=timeoutsApart,proto3" json:"timeouts_apart,omitempty"`
 	LostTimeoutReports uint64 `protobuf:"varint,231,opt,name=lost_timeout_reports,json=lostTimeoutReports,proto3" json:"lost_timeout_reports,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The feature level of the last entry, which decides what readers take for terminal; 0 below level 5.
+	FeatureLevel  uint32 `protobuf:"varint,232,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShardHeader) Reset() {
@@ -673,6 +675,13 @@ func (x *ShardHeader) GetTimeoutsApart() bool {
 func (x *ShardHeader) GetLostTimeoutReports() uint64 {
 	if x != nil {
 		return x.LostTimeoutReports
+	}
+	return 0
+}
+
+func (x *ShardHeader) GetFeatureLevel() uint32 {
+	if x != nil {
+		return x.FeatureLevel
 	}
 	return 0
 }
@@ -3290,7 +3299,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05token\x18\xc8\x01 \x01(\v2\x14.spex.state.v1.TokenH\x00R\x05token\x120\n" +
 	"\x06change\x18\xc9\x01 \x01(\v2\x15.spex.state.v1.ChangeH\x00R\x06change\x12*\n" +
 	"\x04note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\x04noteB\x06\n" +
-	"\x04kind\"\xde\x04\n" +
+	"\x04kind\"\x84\x05\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -3311,7 +3320,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vrestored_at\x18\xad\x02 \x01(\x03R\n" +
 	"restoredAt\x12&\n" +
 	"\x0etimeouts_apart\x18\xe6\x01 \x01(\bR\rtimeoutsApart\x121\n" +
-	"\x14lost_timeout_reports\x18\xe7\x01 \x01(\x04R\x12lostTimeoutReports\"\x82\x05\n" +
+	"\x14lost_timeout_reports\x18\xe7\x01 \x01(\x04R\x12lostTimeoutReports\x12$\n" +
+	"\rfeature_level\x18\xe8\x01 \x01(\rR\ffeatureLevel\"\x82\x05\n" +
 	"\rCatalogHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +

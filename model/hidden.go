@@ -1,16 +1,20 @@
 package model
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // judgeApart corrects the judgement about a step for the accepted transitions of the model. If the model is not
 // equivalent, they may be the cause: then it would blame no step, or every step. An acceptance is about one transition,
-// so the reason comes from the model without them, unless only they lead to the step.
+// so the reason comes from the model without them, unless the step begins behind them and the whole model knows more.
 func (c *Checker) judgeApart(t Transition, accepted []Transition, j *Judgement) {
 	if len(accepted) == 0 || j.Verdict != not || j.BaselineEquivalent {
 		return
 	}
 	apart := c.without(accepted).judge(t)
-	if apart.Reason == ReasonNoInitial || apart.Reason == ReasonUnreachableSource && j.Reason != ReasonMultipleInitial {
+	knowsMore := j.Reason != ReasonMultipleInitial && (blames(j.Reason) || c.completedChecker().reaches(t.From))
+	if apart.Reason == ReasonNoInitial || apart.Reason == ReasonUnreachableSource && knowsMore {
 		return
 	}
 	j.Reason, j.Explanation, j.AllowedActions = apart.Reason, apart.Explanation, apart.AllowedActions
@@ -29,4 +33,11 @@ func (c *Checker) without(accepted []Transition) *Checker {
 		c.apart, c.accepted = newChecker(c.base.spec, rest, c.limits), accepted
 	}
 	return c.apart
+}
+
+// forbidUnknown blames a step whose action the specification lacks, even if the model does not reach it.
+func (c *Checker) forbidUnknown(t Transition, j *Judgement) {
+	if !blames(j.Reason) && c.lacksAction(t) {
+		j.Reason, j.Explanation = ReasonActionNotInSpec, fmt.Sprintf("%s is not allowed: the specification has no action %q.", describe(t), t.Action)
+	}
 }

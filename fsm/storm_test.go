@@ -1,0 +1,180 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// newLookedUp returns a shard that looks up the steps of a specification.
+func newLookedUp(t testing.TB, def *typesv1.Specification) (*log, *Shard) {
+	t.Helper()
+	def.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
+	own := []model.Transition{model.Init(def.GetInitialState())}
+	for _, tr := range def.GetTransitions() {
+		own = append(own, transitionOf(tr))
+	}
+	c := content(def, own...)
+	var err error
+	if c.FrontierTable, err = FrontierTableOf(def); err != nil {
+		t.Fatal(err)
+	}
+	l, s := newShardLog(t)
+	l.do(installCommand(orderKey, inline(t, c), sealed, 1))
+	return l, s
+}
+
+// run begins an order and takes steps, given as pairs of an action and a state, in one entry.
+func (l *log) run(id string, steps ...string) *StepResult {
+	key := Key{"default", id}
+	cmds := []*statev1.Command{initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1})}
+	for pair := range slices.Chunk(steps, 2) {
+		cmds = append(cmds, stepCommand(key, pair[0], pair[1], &statev1.Step{}))
+	}
+	return l.entry(cmds...)[len(cmds)-1].Value.(*StepResult)
+}
+
+func TestALookUpNeedsNoSecondEntry(t *testing.T) {
+	l, s := newLookedUp(t, order())
+	res := l.run("k", "pay", "shipped")
+	if res.Conformance != conformance.Forbidden || !res.Rejected || s.Stats().Awaiting != 0 {
+		t.Errorf("got %+v with %+v", res, s.Stats())
+	}
+	sentence := res.Judgement.GetExplanation()
+	if want := `Action "pay" leads from "new" to "paid", not to "shipped".`; sentence != want {
+		t.Errorf("got %q, want %q", sentence, want)
+	}
+	if bytes.Contains(dump(t, s), []byte(sentence)) {
+		t.Error("the state has the sentence, so no release could word it differently")
+	}
+}
+
+// TestAFloodOfNamesHidesNoBug: bugs from before and after a flood stay listed, and every step is counted once.
+func TestAFloodOfNamesHidesNoBug(t *testing.T) {
+	const flood = MaxDeviations + 1500
+	l, s := newLookedUp(t, order())
+	l.run("early", "ship", "shipped")
+	for i := range flood {
+		l.now = l.now.Add(time.Millisecond)
+		l.run(numbered("k", i), "pay", numbered("paid-", i), "ship", numbered("shipped-", i))
+	}
+	l.run("late", "pay", "shipped")
+	l.run("typo", "pay", "payed")
+	overflow := s.Overflow("default", "order")
+	if len(overflow) != 1 || overflow[0].Counts.GetForbiddenSteps() != overflow[0].Counts.GetSteps() {
+		t.Fatalf("the overflow is %v", overflow)
+	}
+	steps, listed := overflow[0].Counts.GetSteps(), map[string]bool{}
+	for _, d := range s.Deviations("default", "order") {
+		steps, listed[d.First.ID] = steps+d.Count+d.Consequences.GetCount(), true
+	}
+	if steps != 2*flood+3 || len(listed) > MaxDeviations || !listed["early"] || !listed["late"] || !listed["typo"] {
+		t.Errorf("%d steps in %d deviations; early %t, late %t, typo %t", steps, len(listed), listed["early"], listed["late"], listed["typo"])
+	}
+	if n := s.Stats().Outbox; n > MaxDeviations+1 {
+		t.Errorf("the catalog gets %d deviations", n)
+	}
+	if _, ok := s.records.pack(s.record(Key{"default", "typo"})); !ok {
+		t.Error("after the flood an instance cannot be packed")
+	}
+	s.records, s.live = newRecords(), 0 // they would only make the snapshot slow
+	if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil || !proto.Equal(s.Overflow("default", "")[0].Counts, overflow[0].Counts) {
+		t.Errorf("the snapshot has the overflow %v: %v", s.Overflow("default", ""), err)
+	}
+}
+
+func TestTimeoutsPushNoDeviationOut(t *testing.T) {
+	const kept = 100
+	def := order()
+	def.TransitionTimeout = durationpb.New(time.Minute)
+	l, s := newLookedUp(t, def)
+	s.reports.Retain(kept)
+	l.run("bad", "ship", "shipped")
+	for i := range 3 * kept {
+		l.run(numbered("k", i))
+	}
+	l.now = l.now.Add(time.Hour)
+	due, _ := s.Due(l.now, 3*kept)
+	for i, d := range due {
+		if l.do(d.Command()); i == kept {
+			if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	page := func(kind typesv1.ReportKind) ReportPage {
+		return s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{kind}}, 3*kept)
+	}
+	if p := page(typesv1.ReportKind_REPORT_KIND_DEVIATION); len(p.Reports) != 1 || len(p.Gaps) != 0 {
+		t.Errorf("%d deviations, with the gaps %v", len(p.Reports), p.Gaps)
+	}
+	if p := page(typesv1.ReportKind_REPORT_KIND_TIMEOUT); len(p.Reports) != kept || len(p.Gaps) != 1 {
+		t.Errorf("%d timeouts, with the gaps %v", len(p.Reports), p.Gaps)
+	}
+}
+
+// TestBehindComparesTheBody: a step fails if another body has taken the request id of the step before it.
+func TestBehindComparesTheBody(t *testing.T) {
+	l, _ := newLookedUp(t, order())
+	l.run(key1.ID)
+	stored := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: "two", EventTime: 7})
+	l.do(stored)
+	ship := stepCommand(key1, "ship", "shipped", &statev1.Step{ExpectedSeq: 3})
+	PutBehind(ship.GetStep(), &statev1.Step{RequestId: "two", Action: "other"}, FeatureLevel)
+	l.refused(typesv1.Reason_REASON_SEQUENCE_MISMATCH, ship)
+	PutBehind(ship.GetStep(), stored.GetStep(), FeatureLevel)
+	l.do(ship)
+}
+
+// BenchmarkBadDeploy reports the memory of an idle order with a UUID, 200 B of metadata and eight steps, all but the
+// first of which are allowed or forbidden.
+func BenchmarkBadDeploy(b *testing.B) {
+	const orders, steps = 20_000, 7
+	def := &typesv1.Specification{Name: "order", InitialState: "status-0"}
+	for i := range steps {
+		def.Transitions = append(def.Transitions, &typesv1.Transition{From: numbered("status-", i), Action: numbered("action-", i), To: numbered("status-", i+1)})
+	}
+	for _, kind := range []string{"allowed", "renamed-actions", "renamed-states", "ever-new-states"} {
+		b.Run(kind, func(b *testing.B) {
+			for b.Loop() {
+				l, s := newLookedUp(b, def)
+				var before uint64
+				for n := range 2 * orders {
+					if n == orders { // reports, deviations and open records have reached their limits
+						before = liveHeap()
+					}
+					l.now = l.now.Add(time.Millisecond)
+					key, meta := Key{"default", requestID(base, n)}, map[string]string{"note": strings.Repeat("x", 196)}
+					cmds := []*statev1.Command{initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: requestID(l.now, steps), Meta: meta})}
+					for i, t := range def.GetTransitions() {
+						action, to := t.GetAction(), t.GetTo()
+						switch kind {
+						case "renamed-actions":
+							action += "-v2"
+						case "renamed-states":
+							to += "-v2"
+						case "ever-new-states":
+							to += fmt.Sprintf("-%08x", n)
+						}
+						cmds = append(cmds, stepCommand(key, action, to, &statev1.Step{RequestId: requestID(l.now, i)}))
+					}
+					l.entry(cmds...)
+				}
+				b.ReportMetric(float64(liveHeap()-before)/orders, "B/instance")
+				runtime.KeepAlive(s)
+			}
+		})
+	}
+}
