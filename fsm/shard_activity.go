@@ -40,7 +40,7 @@ func (s *Shard) activityOf(key SpecKey) *Activity {
 		return &s.activity.discarded
 	}
 	spec := talliedSpec(key)
-	if key.Name == "" || len(s.activity.of) >= MaxSpecificationVersions {
+	if key.Name == "" || len(s.activity.of) >= MaxSpecificationVersions && s.activity.of[spec] == nil {
 		spec = tally.Spec{}
 	}
 	a := s.activity.of[spec]
@@ -62,4 +62,34 @@ func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
 	taken := s.activity.of
 	s.activity.of = nil
 	return taken
+}
+
+// LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. It reads
+// replicated state. versions has the versions since the specification was last deleted; first is as in Tallies.
+func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	last = s.tallies.Last(talliedSpec(first), first.Version)
+	for _, version := range versions {
+		p := s.spec(SpecKey{Namespace: first.Namespace, Name: first.Name, Version: version})
+		if p == nil {
+			continue
+		}
+		last = max(last, p.overflow.GetLastStoredTime())
+		p.deviations.Scan(func(d *deviation) bool {
+			last = max(last, d.lastStored())
+			return true
+		})
+	}
+	return last
+}
+
+// Unlisted returns how many deviating steps of a version are in none of the shard's deviations.
+func (s *Shard) Unlisted(key SpecKey) uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if p := s.spec(key); p != nil {
+		return p.overflow.GetSteps()
+	}
+	return 0
 }

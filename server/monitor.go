@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/server/metrics"
 )
@@ -35,7 +36,7 @@ func (s *Server) listenForMonitors() error {
 	s.monitor = &monitor{listener: l, registry: prometheus.NewRegistry()}
 	s.monitor.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		metrics.NewCollector(metrics.Node{Version: s.cfg.Version, Status: s.localStatus, Models: s.models, Certificates: s.certificateEnds, Syncs: s.syncs,
-			LastBackup: func() time.Time { return s.Node().LastBackup() }}))
+			LastBackup: func() time.Time { return s.Node().LastBackup() }, Workflows: func() workflows.Reading { return s.Node().Workflows() }}))
 	if s.cfg.Metrics == nil {
 		s.cfg.Metrics = s.monitor.registry
 	}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -43,6 +44,11 @@ func leadingNode() Node {
 				{Key: fsm.SpecKey{Namespace: "shop", Name: "order", Version: 1}, Deviations: 2},
 				{Key: fsm.SpecKey{Namespace: "shop", Name: "order", Version: 2}, Deviations: 1},
 			}
+		},
+		Workflows: func() workflows.Reading {
+			return workflows.Reading{{}: {}, {Namespace: "shop", Name: "order"}: {
+				Activity: fsm.Activity{OK: 1, New: 2, Unclear: 3, Forbidden: 4, Timeouts: 5, Held: 6, Lost: 7}, Unlisted: 8, LastStep: 9e9,
+			}}
 		},
 		Certificates: func() map[string]time.Time { return map[string]time.Time{"nodes": time.Unix(1800000000, 0)} },
 		LastBackup:   func() time.Time { return time.Unix(1700000000, 0) },
@@ -113,6 +119,26 @@ spex_log_sync_seconds_count 2
 	problems, err := testutil.CollectAndLint(c)
 	if err != nil || len(problems) > 0 {
 		t.Errorf("lint: %v, %v", problems, err)
+	}
+}
+
+func TestWorkflowMetrics(t *testing.T) {
+	r := prometheus.NewPedanticRegistry()
+	r.MustRegister(NewCollector(leadingNode()))
+	w := httptest.NewRecorder()
+	NewHandler(HandlerOptions{Gatherer: r, Logger: slog.New(slog.DiscardHandler)}).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	got := strings.ReplaceAll(w.Body.String(), `namespace="shop",specification="order"`, "…")
+	for _, want := range []string{
+		`steps_total{conformance="ok",…} 1`, `steps_total{conformance="new",…} 2`, `steps_total{conformance="unclear",…} 3`, `steps_total{conformance="forbidden",…} 4`,
+		`timeouts_total{…} 5`, `steps_held_total{…} 6`, `steps_lost_total{…} 7`, `deviation_overflow_steps{…} 8`, `last_step_timestamp_seconds{…} 9`,
+		`steps_lost_total{namespace="",specification="(other)"} 0`,
+	} {
+		if !strings.Contains(got, "\nspex_"+want+"\n") {
+			t.Errorf("there is no %s", want)
+		}
+	}
+	if n := strings.Count(got, "spex_last_step_timestamp_seconds{"); n != 1 {
+		t.Errorf("%d times of a last step, and only one specification has a step", n)
 	}
 }
 

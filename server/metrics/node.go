@@ -8,6 +8,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"
@@ -22,6 +23,8 @@ type Node struct {
 	Status func() *peerv1.StatusResponse
 	// Models returns the models of all specifications.
 	Models func() []fsm.ModelStatus
+	// Workflows returns the counts of all specifications. It may be nil.
+	Workflows func() workflows.Reading
 	// Certificates returns when the certificates of each listener end, by the callers of the listener.
 	Certificates func() map[string]time.Time
 	// LastBackup returns when the last complete backup of the cluster began; zero means never.
@@ -77,7 +80,8 @@ var (
 // Describe implements prometheus.Collector.
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{buildInfo, ready, hasLeader, leading, term, voters, lag, halted, instances, awaiting,
-		diskFree, diskTotal, diskLevel, memFree, memTotal, memLevel, syncs, clock, certificates, lastBackup, notifyWaiting, notifyDelay, notifyDelivered, notifyFailed, notifyDropped, deviations} {
+		diskFree, diskTotal, diskLevel, memFree, memTotal, memLevel, syncs, clock, certificates, lastBackup, notifyWaiting, notifyDelay, notifyDelivered, notifyFailed, notifyDropped, deviations,
+		steps, timeouts, heldSteps, lostSteps, lastStep, unlisted} {
 		out <- d
 	}
 }
@@ -96,6 +100,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	if s == nil {
 		return
 	}
+	c.workflows(out)
 	if at := c.node.LastBackup(); !at.IsZero() {
 		gauge(lastBackup, float64(at.Unix()))
 	}

@@ -93,3 +93,27 @@ groups:
         annotations:
           summary: "Spex: {{ $labels.specification }} deviates in {{ $value }} ways that nobody has reviewed"
           command: "spex deviations --namespace {{ $labels.namespace }} --spec {{ $labels.specification }}"
+      - alert: SpexForbiddenSteps
+        # In the last half hour, and also in the day before it. Unlike SpexDeviations, a rejection does not end it.
+        expr: |
+          sum by (namespace, specification) (increase(spex_steps_total{conformance="forbidden"}[30m])) > 0
+            and sum by (namespace, specification) (increase(spex_steps_total{conformance="forbidden"}[1d] offset 30m)) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: instances of {{ $labels.specification }} keep taking forbidden steps"
+      - alert: SpexStepsLost
+        expr: sum by (namespace, specification) (increase(spex_steps_lost_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: held steps of {{ $labels.specification }} could not be applied"
+      - alert: SpexSpecificationSilent
+        # For a day, or for an hour if that hour was busy a day ago. Adapt the times to workflows that rest for longer.
+        expr: |
+          time() - max by (namespace, specification) (spex_last_step_timestamp_seconds) > 86400
+            or (time() - max by (namespace, specification) (spex_last_step_timestamp_seconds) > 3600
+              and sum by (namespace, specification) (increase(spex_steps_total[1h] offset 1d)) > 100)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: {{ $labels.specification }} has had no step for {{ $value | humanizeDuration }}"

@@ -47,3 +47,31 @@ tests:
       - {eval_time: 20m, alertname: SpexCallsFail, exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Spex: 4.762% of the calls fail"}}]}
       - {eval_time: 20m, alertname: SpexSlowDisk, exp_alerts: [{exp_labels: {severity: warning, instance: n1}, exp_annotations: {summary: "Spex: one of 100 syncs on n1 takes more than 982ms"}}]}
       - {eval_time: 32m, alertname: SpexVerdictsWait, exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Spex: 420 steps wait for their verdicts, and they become more"}}]}
+  # The bug of order is reviewed, and goes on across a restart and a change of the leader. That of loan happens once.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_deviations{instance="n1", namespace="shop", specification="order"}', values: "0x120"}
+      - {series: 'spex_steps_total{instance="n1", namespace="shop", specification="order", conformance="forbidden"}', values: "0+1x15 0x104"}
+      - {series: 'spex_steps_total{instance="n2", namespace="shop", specification="order", conformance="forbidden"}', values: "0x15 1+1x44 45x60"}
+      - {series: 'spex_steps_total{instance="n1", namespace="shop", specification="loan", conformance="forbidden"}', values: "0x5 3x115"}
+      - {series: 'spex_steps_total{instance="n1", namespace="shop", specification="loan", conformance="new"}', values: "0+9x120"}
+      - {series: 'spex_steps_lost_total{instance="n1", namespace="shop", specification="loan"}', values: "0x5 1x115"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: SpexForbiddenSteps, exp_alerts: []}
+      - {eval_time: 37m, alertname: SpexForbiddenSteps, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: instances of order keep taking forbidden steps"}}]}
+      - {eval_time: 55m, alertname: SpexForbiddenSteps, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: instances of order keep taking forbidden steps"}}]}
+      - {eval_time: 100m, alertname: SpexForbiddenSteps, exp_alerts: []}
+      - {eval_time: 4m, alertname: SpexStepsLost, exp_alerts: []}
+      - {eval_time: 7m, alertname: SpexStepsLost, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: loan}, exp_annotations: {summary: "Spex: held steps of loan could not be applied"}}]}
+      - {eval_time: 70m, alertname: SpexStepsLost, exp_alerts: []}
+  # order is busy for 25 hours, though not on n2. loan has one step, after 3 hours.
+  - interval: 5m
+    input_series:
+      - {series: 'spex_steps_total{instance="n1", namespace="shop", specification="order", conformance="ok"}', values: "0+50x300 15000x40"}
+      - {series: 'spex_last_step_timestamp_seconds{instance="n1", namespace="shop", specification="order"}', values: "0+300x300 90000x40"}
+      - {series: 'spex_last_step_timestamp_seconds{instance="n2", namespace="shop", specification="order"}', values: "0x340"}
+      - {series: 'spex_last_step_timestamp_seconds{instance="n1", namespace="shop", specification="loan"}', values: "_x36 10800x304"}
+    alert_rule_test:
+      - {eval_time: 25h30m, alertname: SpexSpecificationSilent, exp_alerts: []}
+      - {eval_time: 26h30m, alertname: SpexSpecificationSilent, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: order has had no step for 1h 30m 0s"}}]}
+      - {eval_time: 28h, alertname: SpexSpecificationSilent, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: order has had no step for 3h 0m 0s"}}, {exp_labels: {severity: warning, namespace: shop, specification: loan}, exp_annotations: {summary: "Spex: loan has had no step for 1d 1h 0m 0s"}}]}

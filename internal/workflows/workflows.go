@@ -1,0 +1,168 @@
+// Package workflows adds up, for metrics, what happens to the instances of each specification on one node.
+package workflows
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/tally"
+)
+
+// maxSpecs bounds the specifications with counts of their own: each one is nine time series on each node.
+const maxSpecs = 500
+
+// Counts is what a node knows about a specification in all its versions.
+type Counts struct {
+	// Activity counts the entries that the node has proposed since it started.
+	fsm.Activity
+	// LastStep is when a replica on the node stored the newest step, in Unix nanoseconds; 0 if there was none.
+	LastStep int64
+	// Unlisted counts the deviating steps that are in no listed deviation, on the shards that the node leads.
+	Unlisted uint64
+}
+
+// Reading has the counts by specification. The zero key is always there. It stands for the steps without an instance,
+// for deleted specifications, and for those beyond the limit. It has no LastStep.
+type Reading map[tally.Spec]Counts
+
+// Catalog is what a Meter reads of an fsm.Catalog.
+type Catalog interface {
+	Models() []fsm.ModelStatus
+	Spec(namespace, name string, version uint64) (fsm.SpecView, bool)
+	FirstVersion(fsm.SpecKey) uint64
+}
+
+// Shard is what a Meter reads of an fsm.Shard.
+type Shard interface {
+	TakeActivity() map[tally.Spec]*fsm.Activity
+	LastStep(first fsm.SpecKey, versions []uint64) int64
+	Unlisted(fsm.SpecKey) uint64
+}
+
+// Replica is a shard on the node.
+type Replica struct {
+	Shard
+	Leading bool
+}
+
+// Meter keeps the counts of a node. The zero value is ready, and safe for concurrent use.
+type Meter struct {
+	mu     sync.Mutex // guards totals
+	totals map[tally.Spec]*fsm.Activity
+}
+
+// Keep takes the last counts of a replica that has closed.
+func (m *Meter) Keep(catalog Catalog, s Shard) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.followLocked(specsOf(catalog))
+	m.takeLocked(s)
+}
+
+// Read returns the counts, also of specifications without any step: a counter must be seen at 0 for its first
+// increase to be seen.
+func (m *Meter) Read(catalog Catalog, replicas []Replica) Reading {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	specs := specsOf(catalog)
+	m.followLocked(specs)
+	for _, r := range replicas {
+		m.takeLocked(r)
+	}
+	reading := Reading{}
+	others := Counts{Activity: *m.totals[tally.Spec{}]}
+	for _, s := range specs {
+		total := m.totals[s.Spec]
+		if total == nil {
+			others.Unlisted += s.unlisted(replicas)
+			continue
+		}
+		c := Counts{Activity: *total, Unlisted: s.unlisted(replicas)}
+		for _, r := range replicas {
+			c.LastStep = max(c.LastStep, r.LastStep(s.key(s.first), s.versions))
+		}
+		reading[s.Spec] = c
+	}
+	reading[tally.Spec{}] = others
+	return reading
+}
+
+// followLocked keeps totals for the first maxSpecs specifications, and forgets all others.
+func (m *Meter) followLocked(specs []*spec) {
+	next := map[tally.Spec]*fsm.Activity{{}: {}}
+	for _, s := range specs[:min(len(specs), maxSpecs)] {
+		next[s.Spec] = &fsm.Activity{}
+	}
+	for name, total := range m.totals {
+		if next[name] != nil {
+			next[name] = total
+		}
+	}
+	m.totals = next
+}
+
+func (m *Meter) takeLocked(s Shard) {
+	for name, a := range s.TakeActivity() {
+		total := m.totals[name]
+		if total == nil {
+			total = m.totals[tally.Spec{}]
+		}
+		total.OK += a.OK
+		total.New += a.New
+		total.Unclear += a.Unclear
+		total.Forbidden += a.Forbidden
+		total.Timeouts += a.Timeouts
+		total.Held += a.Held
+		total.Lost += a.Lost
+	}
+}
+
+// spec is a specification with its versions since it was last deleted.
+type spec struct {
+	tally.Spec
+	first    uint64
+	versions []uint64
+	// applied is when the first of these versions was applied.
+	applied time.Time
+}
+
+func (s *spec) key(version uint64) fsm.SpecKey {
+	return fsm.SpecKey{Namespace: s.Namespace, Name: s.Name, Version: version}
+}
+
+func (s *spec) unlisted(replicas []Replica) (steps uint64) {
+	for _, r := range replicas {
+		if !r.Leading {
+			continue
+		}
+		for _, v := range s.versions {
+			steps += r.Unlisted(s.key(v))
+		}
+	}
+	return steps
+}
+
+// specsOf lists the specifications that are not deleted, the oldest first. So all nodes choose the same ones, and new
+// specifications displace none.
+func specsOf(catalog Catalog) (list []*spec) {
+	var s *spec
+	for _, m := range catalog.Models() { // in the order of their keys
+		if name := (tally.Spec{Namespace: m.Key.Namespace, Name: m.Key.Name}); s == nil || s.Spec != name {
+			s = &spec{Spec: name}
+			if newest, ok := catalog.Spec(s.Namespace, s.Name, 0); ok {
+				s.first, list = catalog.FirstVersion(newest.Key), append(list, s)
+			}
+		}
+		if m.Key.Version < s.first {
+			continue
+		}
+		if s.versions = append(s.versions, m.Key.Version); len(s.versions) == 1 {
+			v, _ := catalog.Spec(s.Namespace, s.Name, m.Key.Version)
+			s.applied = v.AppliedAt
+		}
+	}
+	slices.SortStableFunc(list, func(a, b *spec) int { return a.applied.Compare(b.applied) })
+	return list
+}

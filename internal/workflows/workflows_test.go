@@ -1,0 +1,68 @@
+package workflows
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/tally"
+)
+
+// catalog has the second at which each specification was applied, or 0 if it is deleted.
+type catalog map[string]int64
+
+func (c catalog) Models() (list []fsm.ModelStatus) {
+	for _, name := range slices.Sorted(maps.Keys(c)) {
+		list = append(list, fsm.ModelStatus{Key: fsm.SpecKey{Name: name, Version: 1}})
+	}
+	return list
+}
+
+func (c catalog) Spec(_, name string, _ uint64) (fsm.SpecView, bool) {
+	return fsm.SpecView{AppliedAt: time.Unix(c[name], 0)}, c[name] != 0
+}
+
+func (catalog) FirstVersion(fsm.SpecKey) uint64 { return 1 }
+
+// shard has one forbidden step for each name, and two unlisted steps for each version.
+type shard []string
+
+func (s shard) TakeActivity() map[tally.Spec]*fsm.Activity {
+	taken := map[tally.Spec]*fsm.Activity{}
+	for _, name := range s {
+		taken[tally.Spec{Name: name}] = &fsm.Activity{Forbidden: 1}
+	}
+	return taken
+}
+
+func (shard) LastStep(fsm.SpecKey, []uint64) int64 { return 7 }
+func (shard) Unlisted(fsm.SpecKey) uint64          { return 2 }
+
+func TestNewSpecificationsBeyondTheLimitShareCounts(t *testing.T) {
+	c := catalog{"order": 1, "gone": 0}
+	for i := range maxSpecs + 9 {
+		c[fmt.Sprint("a", i)] = int64(2 + i)
+	}
+	var m Meter
+	m.Keep(c, shard{"order"})
+	got := m.Read(c, []Replica{{shard{"order", "gone", fmt.Sprint("a", maxSpecs)}, true}, {shard{}, false}})
+	if len(got) != maxSpecs+1 {
+		t.Errorf("%d counts", len(got))
+	}
+	for name, want := range map[string]Counts{
+		"order": {Activity: fsm.Activity{Forbidden: 2}, LastStep: 7, Unlisted: 2},
+		"":      {Activity: fsm.Activity{Forbidden: 2}, Unlisted: 20},
+	} {
+		if c := got[tally.Spec{Name: name}]; c != want {
+			t.Errorf("%q has %+v, want %+v", name, c, want)
+		}
+	}
+	c["order"] = 0
+	got = m.Read(c, nil)
+	if _, kept := got[tally.Spec{Name: "order"}]; kept || len(got) != maxSpecs+1 || got[tally.Spec{}].Forbidden != 2 {
+		t.Errorf("after a deletion: kept %t, %d counts, the others have %+v", kept, len(got), got[tally.Spec{}])
+	}
+}
