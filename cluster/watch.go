@@ -279,7 +279,7 @@ func (f *shardFollower) readFrom(ctx context.Context, to string, sources int) (*
 		ctx, share = callctx.WithShare(ctx, 1, sources)
 		defer share()
 	}
-	resp, err := f.node.cfg.Peers.Forward(ctx, to, &peerv1.ForwardRequest{
+	resp, err := f.node.askPeer(ctx, to, &peerv1.ForwardRequest{
 		Target: &peerv1.Target{Group: f.shard}, Request: &peerv1.ForwardRequest_Reports{Reports: f.ask},
 	})
 	if err != nil {
