@@ -12,7 +12,7 @@ import (
 )
 
 // ApplySpecification makes s the version with which new instances begin. It creates a new
-// version, unless an earlier version has the same content.
+// version, unless an earlier version has the same content. It waits briefly until the other nodes know.
 func (n *Node) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
 	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, err
@@ -46,5 +46,10 @@ func (n *Node) ApplySpecification(ctx context.Context, namespace string, s *type
 	if err != nil {
 		return nil, err
 	}
-	return api.Applied(n.catalog.machine, before, namespace, s, intro, res), nil
+	resp := api.Applied(n.catalog.machine, before, namespace, s, intro, res)
+	// A node that knows no version at all asks the catalog's leader, so the very first one need not wait.
+	if first := before.Key.Version == 0 && res.Version == 1; !first && (res.Changed || res.Version != before.Key.Version) {
+		n.awaitSpread(ctx, res.Index)
+	}
+	return resp, nil
 }

@@ -1,0 +1,45 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/internal/callctx"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	"github.com/spexio/spex/shard/store"
+)
+
+// spreadPatience bounds how long a change of the catalog waits for the other nodes.
+const spreadPatience = time.Second
+
+// awaitSpread waits until the live nodes have applied an index of the catalog. A node chooses the version of a new
+// instance from its own replica, so the rare change waits and the frequent read need not. The change is committed:
+// a node that does not follow in time is no error.
+func (n *Node) awaitSpread(ctx context.Context, index uint64) {
+	ctx, cancel := context.WithTimeout(ctx, min(spreadPatience, callctx.Share(ctx, 1, 2, spreadPatience)))
+	defer cancel()
+	var work sync.WaitGroup
+	for _, m := range n.cfg.Members() {
+		if m.Status != gossip.StatusAlive || m.ID == n.cfg.Self.GetId() {
+			continue
+		}
+		work.Go(func() {
+			for pause := time.Millisecond; n.lacksIndex(ctx, m.ID, index) && sleep(ctx, pause) == nil; {
+				pause = min(2*pause, spreadPatience/20)
+			}
+		})
+	}
+	work.Wait()
+}
+
+// lacksIndex reports whether a node responds, and has yet to apply an index of the catalog.
+func (n *Node) lacksIndex(ctx context.Context, node string, index uint64) bool {
+	for _, g := range n.statusOf(ctx, node, &peerv1.StatusRequest{Groups: []uint32{store.CatalogGroup}}).GetGroups() {
+		if g.GetGroup() == store.CatalogGroup {
+			return g.GetAppliedIndex() < index && g.GetError() == ""
+		}
+	}
+	return false
+}
