@@ -2,31 +2,38 @@ package cluster
 
 import (
 	"context"
+	"time"
 
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// deviationLogPause lets reports gather, so that a storm does not wake the log for each entry.
+const deviationLogPause = 20 * time.Millisecond
 
 // deviationLogLoop logs the deviations of a shard while this node leads it.
 func (r *replica) deviationLogLoop(ctx context.Context) {
 	filter := fsm.ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_DEVIATION, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION}}
-	for after := r.machine.LastReport(); ; {
+	explain := func(rec *statev1.ReportRecord) (string, string) {
+		m := api.Report(r.id, rec)
+		api.ExplainReport(r.machine, rec, m)
+		return m.GetConformance(), m.GetExplanation()
+	}
+	for after := r.machine.LastReport(); ctx.Err() == nil; {
 		changed := r.reported.Changed()
 		page := r.machine.Reports(after, filter, watchPage)
-		for _, rec := range page.Reports {
-			why := rec.GetJudgement().GetExplanation()
-			if run := r.machine.RunViolation(fsm.SpecKeyOf(rec.GetSpec()), rec.GetRunViolation()); run != nil {
-				why = run.GetExplanation()
-			}
-			r.node.deviations.Report(rec, r.machine.Allowed(rec), why)
-		}
+		r.node.deviations.Take(page.Reports, explain)
 		if after = page.Through; page.More {
 			continue
+		}
+		if len(page.Reports) > 0 && sleep(ctx, deviationLogPause) != nil {
+			return
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return
 		}
 	}
 }

@@ -2,6 +2,7 @@ package devlog
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -47,4 +48,72 @@ func TestDeviationsAreLoggedOnce(t *testing.T) {
 	if out.Len() > 0 {
 		t.Errorf("nothing happened, and the log says %q", out.String())
 	}
+}
+
+// lab is a log that counts how many reports it had explained.
+type lab struct {
+	*Log
+	out              bytes.Buffer
+	taken, explained int
+}
+
+func newLab() *lab {
+	l := &lab{}
+	l.Log = New(slog.New(slog.NewTextHandler(&l.out, nil)))
+	return l
+}
+
+func (l *lab) take(spec, to, conformance string, r *statev1.ReportRecord) {
+	l.taken++
+	r.Spec, r.Step, r.Transition = &statev1.SpecKey{Name: spec}, fsm.StepRef{Seq: uint64(l.taken)}.Proto(), &typesv1.Transition{From: "a", Action: "go", To: to}
+	l.Take([]*statev1.ReportRecord{r}, func(*statev1.ReportRecord) (string, string) {
+		l.explained++
+		return conformance, "because"
+	})
+}
+
+func (l *lab) want(t *testing.T, lines int, texts ...string) {
+	t.Helper()
+	l.sumUp()
+	got := l.out.String()
+	l.out.Reset()
+	for _, text := range texts {
+		if strings.Count(got, "\n") != lines || !strings.Contains(got, text) {
+			t.Fatalf("want %d lines with %q, got:\n%s", lines, text, got)
+		}
+	}
+}
+
+func TestAStormLeavesRoomForOthers(t *testing.T) {
+	l := newLab()
+	for i := range 1000 {
+		l.take("order", fmt.Sprint(i), "forbidden", &statev1.ReportRecord{})
+	}
+	l.take("loan", "b", "forbidden", &statev1.ReportRecord{})
+	l.want(t, maxOfSpec+2, "spec=order steps=980", "spec=loan")
+	if l.explained != maxOfSpec+1 {
+		t.Errorf("%d reports were explained", l.explained)
+	}
+	for minute := range maxLogged/maxLines + 2 {
+		for i := range maxLines + 5 {
+			l.take(fmt.Sprint("s", i), fmt.Sprint(minute), "forbidden", &statev1.ReportRecord{})
+		}
+		if len(l.logged) > maxLogged {
+			t.Fatalf("the log remembers %d steps", len(l.logged))
+		}
+		l.want(t, maxLines+1, `spec="" steps=5`)
+	}
+}
+
+func TestLinesFollowConformance(t *testing.T) {
+	l := newLab()
+	l.take("order", "b", "unclear", &statev1.ReportRecord{})
+	l.want(t, 1, "cannot tell", "conformance=unclear")
+	l.take("order", "b", "forbidden", &statev1.ReportRecord{RunViolation: &statev1.RunViolationRecord{}})
+	l.take("order", "b", "forbidden", &statev1.ReportRecord{AlsoDeviation: true})
+	l.want(t, 1, "does not allow", "conformance=forbidden")
+	for i := range 5 {
+		l.take("order", fmt.Sprint(i), "forbidden", &statev1.ReportRecord{Origin: &typesv1.Origin{Deviates: true, Transition: &typesv1.Transition{From: "a", Action: "go", To: "b"}}})
+	}
+	l.want(t, 2, "consequences", "times=4")
 }
