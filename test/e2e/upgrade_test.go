@@ -19,6 +19,7 @@ const releasedBinaries = "SPEX_E2E_RELEASED"
 // TestRollingUpgrade upgrades the nodes of a cluster one after another, during drills.
 // Nodes of both releases work together in between, in every share, and clients of both reach both. As the
 // servers hold the upgrade, a node can go back to the earlier release until somebody finishes it.
+// The replicas agree in every mixture, and steps keep their verdicts.
 func TestRollingUpgrade(t *testing.T) {
 	released := filepath.SplitList(os.Getenv(releasedBinaries))
 	if len(released) == 0 {
@@ -43,9 +44,12 @@ func upgradeFrom(t *testing.T, old string) {
 	sameLevel := decode[struct {
 		Level uint32 `json:"feature_level"`
 	}](t, s.spex("cluster", "status", "-o", "json")).Level == fsm.FeatureLevel
+	permits := startPermits(s)
 	restart := func(nd *node, program string) {
 		t.Helper()
 		running := s.startSpex("drill", "--duration", "6s", "--groups", "2", "-o", "json")
+		stop := permits.load()
+		defer stop()
 		wait(time.Second) // the restart must fall into the drill
 		if code := s.terminate(nd, 30*time.Second); code != 0 {
 			t.Errorf("node %s ended with status %d", nd.name, code)
@@ -60,6 +64,8 @@ func upgradeFrom(t *testing.T, old string) {
 		if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 || report.Counts.Unknown > 0 {
 			t.Errorf("a drill during the restart of %s: %+v", nd.name, report)
 		}
+		stop()
+		s.awaitAgreement(time.Minute)
 	}
 	for stage := 0; ; stage++ {
 		// A program of the old release works with every mixture of nodes.
@@ -88,8 +94,20 @@ func upgradeFrom(t *testing.T, old string) {
 		t.Errorf("an upgrade ends although a node runs the old release: %s%s", r.stdout, r.stderr)
 	}
 	restart(s.nodes[0], "")
+	stop := permits.load()
+	defer stop()
+	wait(time.Second) // the feature level must rise under load
 	if got := decode[upgrade](t, s.spex("cluster", "upgrade", "--finish", "-o", "json")); !got.Finished || !got.Changed {
 		t.Errorf("finished: %+v", got)
 	}
+	wait(time.Second)
+	stop()
+	permits.checkStored()
+	permits.checkUpgraded()
+	s.awaitAgreement(time.Minute)
+	// A node that reads the entries of both levels again arrives at the same state.
+	s.kill(s.nodes[1])
+	s.start(s.nodes[1])
+	s.awaitReady(s.nodes[1], time.Minute)
 	s.awaitAgreement(time.Minute)
 }
