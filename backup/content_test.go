@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -78,6 +79,7 @@ func TestAwaitedVerdictIsJudgedAgain(t *testing.T) {
 	old := newMachines(t, 2, start)
 	spec := old.introduce("order", true)
 	old.begin(spec, "i", "init")
+	old.level = fsm.LevelLookup - 1 // the last level at which such a step awaits a verdict
 	old.step("i", "jump", "z", "r1")
 	dir := Dir(t.TempDir())
 	next := newMachines(t, 3, start)
@@ -216,4 +218,12 @@ func TestVeryLongHistoriesLoseTheirOldestSteps(t *testing.T) {
 	whole.records = append([]*statev1.Record{{Kind: &statev1.Record_Spec{Spec: &statev1.SpecRecord{Spec: spec.Proto(), Specification: def.Definition, FrontierTable: table, Mode: typesv1.ModelMode_MODEL_MODE_LEARNING, ModeRevision: 1}}}}, whole.records...)
 	next.must(1, &statev1.Command{Kind: &statev1.Command_RestoreRecords{RestoreRecords: &statev1.RestoreRecords{Revision: 1, Payload: next.payload(&statev1.RestoredRecords{Records: whole.records})}}})
 	next.checkReplicas()
+}
+
+func TestAnOlderClusterTakesNoNewerBackup(t *testing.T) {
+	dir, older := Dir(t.TempDir()), machinesOfLevel(t, 1, start, fsm.FeatureLevel-1)
+	_, err := Restore(t.Context(), older, dir, take(t, newMachines(t, 1, start), dir).Name, RestoreOptions{Progress: silent})
+	if err == nil || !strings.Contains(err.Error(), "upgrade all nodes") || older.catalog.Restored() != nil {
+		t.Errorf("got %v, and the restore %v", err, older.catalog.Restored())
+	}
 }

@@ -31,17 +31,23 @@ type machines struct {
 	now     time.Time
 	// failAfter is after how many steps a restore breaks off; 0 means never.
 	failAfter int
+	// level is the feature level of the next entries.
+	level uint32
 }
 
 var errBroken = errors.New("the connection broke")
 
 func newMachines(t testing.TB, shards int, now time.Time) *machines {
+	return machinesOfLevel(t, shards, now, fsm.FeatureLevel)
+}
+
+func machinesOfLevel(t testing.TB, shards int, now time.Time, level uint32) *machines {
 	slots, err := ring.NewSlotTable(shards)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &machines{TB: t, catalog: fsm.NewCatalog(), indexes: make([]uint64, shards+1), slots: slots, now: now}
-	form := &statev1.FormCluster{ClusterId: fmt.Sprint("c", shards), ClusterName: "test", Shards: uint32(shards), FeatureLevel: fsm.FeatureLevel, Nodes: []*statev1.Node{{Id: "n1"}}}
+	c := &machines{TB: t, catalog: fsm.NewCatalog(), indexes: make([]uint64, shards+1), slots: slots, now: now, level: level}
+	form := &statev1.FormCluster{ClusterId: fmt.Sprint("c", shards), ClusterName: "test", Shards: uint32(shards), FeatureLevel: c.level, Nodes: []*statev1.Node{{Id: "n1"}}}
 	for _, r := range slots.Ranges() {
 		form.Slots = append(form.Slots, &statev1.SlotRange{First: uint32(r.First), Last: uint32(r.Last), Shard: r.Shard})
 	}
@@ -57,7 +63,7 @@ func newMachines(t testing.TB, shards int, now time.Time) *machines {
 func (c *machines) apply(group uint32, cmd *statev1.Command) fsm.Result {
 	c.now = c.now.Add(time.Millisecond)
 	c.indexes[group]++
-	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: c.now.UnixNano(), Commands: []*statev1.Command{cmd}})
+	data, err := proto.Marshal(&statev1.Entry{FeatureLevel: c.level, TimeUnixNano: c.now.UnixNano(), Commands: []*statev1.Command{cmd}})
 	if err != nil {
 		c.Fatal(err)
 	}

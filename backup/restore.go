@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,13 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	m, sum, err := ReadManifest(ctx, s, name)
 	if err != nil {
 		return nil, err
+	}
+	target, err := catalogHeader(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if target.GetFeatureLevel() < m.FeatureLevel { // its nodes would halt at records that they do not know
+		return nil, fmt.Errorf("the backup has feature level %d, and the cluster has level %d: upgrade all nodes first", m.FeatureLevel, target.GetFeatureLevel())
 	}
 	found, err := readContent(ctx, s, name, m, opts.Progress)
 	if err != nil {
@@ -65,17 +73,21 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 // Cancel drops what an unfinished restore has put into a cluster, which is fresh again then. It reports whether there was an
 // unfinished restore.
 func Cancel(ctx context.Context, c Cluster) (cancelled bool, err error) {
-	var restore *statev1.Restore
-	if err := read(ctx, c, 0, io.Discard, nil, func(r *statev1.Record) error {
-		if h := r.GetCatalogHeader(); h != nil {
-			restore = h.GetRestore()
-		}
-		return nil
-	}); err != nil || restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_LOADING {
+	h, err := catalogHeader(ctx, c)
+	restore := h.GetRestore()
+	if err != nil || restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_LOADING {
 		return false, err
 	}
 	_, err = c.Restore(ctx, &spexv1.RestoreRequest{Step: &spexv1.RestoreRequest_End{End: &spexv1.EndRestore{Revision: restore.GetRevision(), Cancel: true}}})
 	return err == nil, err
+}
+
+func catalogHeader(ctx context.Context, c Cluster) (h *statev1.CatalogHeader, err error) {
+	err = read(ctx, c, 0, io.Discard, nil, func(r *statev1.Record) error {
+		h = cmp.Or(h, r.GetCatalogHeader())
+		return nil
+	})
+	return h, err
 }
 
 // restorer sends the content of a backup to the shards of the new cluster.

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -44,4 +46,17 @@ func judgedTransition(t model.Transition, j *typesv1.Judgement) model.Transition
 		t.From = j.GetCauseState()
 	}
 	return t
+}
+
+// withCauses adds to a judgement the cause in whose state the step was judged, if cause is not 0, and the requests for which
+// the step waited in vain. It does not change j.
+func withCauses(j *typesv1.Judgement, state string, cause uint64, missing []string) *typesv1.Judgement {
+	if cause != 0 || len(missing) > 0 {
+		j = proto.CloneOf(j)
+		j.MissingCauses = missing
+	}
+	if cause != 0 {
+		j.CauseState, j.CauseSeq = state, cause
+	}
+	return j
 }

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -48,22 +50,41 @@ func (s *Shard) noteTaken(p *specState, key Key, in *instance, seq uint64) {
 	s.noteConformance(p, in, c)
 }
 
-// forbidByRun makes the last step of an instance a deviation if the sealed model has it and the run forbids it. Then the
-// last step that the model did not have is its origin: that one led to the wrong state.
-func (s *Shard) forbidByRun(p *specState, in *instance) {
-	v := in.trail.provedBy(in.seq)
-	if v == nil || v.record.GetWhileLearning() || s.level < LevelLookup || in.history.at(in.seq).verdict != typesv1.Verdict_VERDICT_OK {
-		return
+// forbidByRun corrects the judgement of a step that only its run forbids, and reports whether it did. If the model or the
+// specification has the step, an earlier one led to the wrong state, and is its origin.
+func (s *Shard) forbidByRun(p *specState, in *instance, seq uint64) bool {
+	v := in.trail.provedBy(seq)
+	if v == nil || v.record.GetWhileLearning() || s.level < LevelLookup {
+		return false
 	}
-	st := *in.history.at(in.seq)
-	st.verdict = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-	st.judgement = &typesv1.Judgement{Verdict: st.verdict, Reason: model.ReasonRunViolation, Rule: string(model.RuleN), SpecVersion: p.key.Version, ModelVersion: p.modelVersion}
-	for seq := in.seq - 1; in.history.has(seq) && st.origin == nil; seq-- {
-		if o := p.originAt(in, seq); o.GetDeviates() {
-			st.origin = o
+	st := *in.history.at(seq)
+	switch p.conformanceAlone(&st) {
+	case conformance.Pending, conformance.Forbidden:
+		return false
+	case conformance.OK:
+		st.verdict = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+		st.judgement = &typesv1.Judgement{Verdict: st.verdict, Rule: string(model.RuleN), SpecVersion: p.key.Version, ModelVersion: p.modelVersion}
+	default:
+		st.judgement = proto.CloneOf(st.judgement)
+	}
+	st.judgement.Reason, st.judgement.Explanation = model.ReasonRunViolation, ""
+	if p.model.Has(*st.t) || p.specifies(*st.t) {
+		st.origin = p.misledBy(in, seq)
+	}
+	in.history.set(seq, st)
+	return true
+}
+
+// misledBy returns the last of the worst deviations before a step, nil if the history has none.
+func (p *specState) misledBy(in *instance, seq uint64) (origin *typesv1.Origin) {
+	worst := conformance.OK
+	for seq--; in.history.has(seq); seq-- {
+		st := in.history.at(seq)
+		if c := p.conformanceAlone(st); conformance.Worse(worst, c) != worst && !p.model.Has(*st.t) && !p.specifies(*st.t) {
+			origin, worst = p.originAt(in, seq), c
 		}
 	}
-	in.history.set(in.seq, st)
+	return origin
 }
 
 // settleForbidden removes deviations that a learning model accepted and that the sealed model still has: a
@@ -92,7 +113,7 @@ func (s *Shard) addContext(rec *record, res *StepResult) {
 		return
 	}
 	v := s.viewOf(rec)
-	res.Context = &StepContext{Meta: v.Meta}
+	res.Context = &StepContext{Meta: v.Meta, LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
 	for seq := max(v.FirstKept, res.Ref.Seq-min(res.Ref.Seq, contextSteps)+1); seq <= res.Ref.Seq; seq++ {
 		if step, ok := v.Step(seq); ok {
 			res.Context.LastSteps = append(res.Context.LastSteps, step)

@@ -148,7 +148,7 @@ func (s *Shard) excuses(p *specState, in *instance, seq uint64, violates, learni
 	st := in.history.at(seq)
 	switch {
 	case s.looksUp(p):
-		return violates && conformance.Of(p.facts(*st.t, st.verdict, st.judgement)) != conformance.Forbidden
+		return violates && p.conformanceAlone(st) != conformance.Forbidden
 	case st.verdict != typesv1.Verdict_VERDICT_OK:
 		return false
 	}
@@ -201,7 +201,7 @@ func kindOf(v model.Violation) typesv1.RunViolationKind {
 func (p *specState) explain(rec *statev1.RunViolationRecord) *typesv1.RunViolation {
 	m := &typesv1.RunViolation{Kind: rec.GetKind(), Seq: rec.GetSeq(), FoundSeq: rec.GetFoundSeq(), WhileLearning: rec.GetWhileLearning()}
 	if p != nil && len(rec.GetBefore()) == 0 { // see noteTaken
-		m.Explanation = p.wordsFor(model.Transition{Action: rec.GetAction()}, model.ReasonActionNotInSpec).explanation
+		m.Explanation = p.explainReason(model.Transition{Action: rec.GetAction()}, model.ReasonActionNotInSpec)
 	}
 	var before model.Frontier
 	if p == nil || p.frontiers == nil || before.UnmarshalBinary(rec.GetBefore()) != nil {
@@ -244,7 +244,7 @@ func (s *Shard) advanceRun(p *specState, in *instance, leaves bool) []*violation
 	known := 0
 	learning := s.learns(p) && !s.looksUp(p) && (!in.offModel || s.level >= LevelLookup)
 	switch {
-	case p.frontiers == nil:
+	case p.frontiers == nil, in.trail != nil && in.trail.at.Violation() == model.Forbidden: // no place is left
 		return nil
 	case in.trail != nil:
 		in.trail, known = new(*in.trail), len(in.trail.violations)

@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 	"sync"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // derived has what follows from a specification and one version of its model. Each result is computed when it is first
@@ -17,6 +19,9 @@ type derived struct {
 	walked sync.Once
 	// left has the states that the model leaves by a transition that needed no acceptance.
 	left map[string]bool
+
+	// forbidding has the judgements that forbidden steps share, by reason. It belongs to the goroutine that calls Apply.
+	forbidding map[string]*typesv1.Judgement
 }
 
 // differences counts the transitions that only the specification has, and those that only the model has.

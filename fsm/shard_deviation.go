@@ -51,14 +51,25 @@ func (s *Shard) deviate(p *specState, in *instance, o occurrence) {
 		// The transition was accepted since the step was stored. The step is still a deviation, but there is nothing
 		// left to review.
 	}
-	r := &statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Spec: p.key.Proto(), Step: o.ref.Proto(), State: o.t.To, Transition: transitionProto(o.t),
-		Judgement: o.judgement, Origin: o.origin, RunViolation: o.proof,
+	if s.level < LevelLookup {
+		o.event = 0
 	}
-	if s.level >= LevelLookup {
-		r.EventTime = o.event
+	s.reports.AddSource(typesv1.ReportKind_REPORT_KIND_DEVIATION, &deviationReport{p.key, o}, s.now)
+}
+
+// deviationReport is the report of a deviation. A bad deploy makes one for each step on every replica, and most are never
+// read, so it is not encoded.
+type deviationReport struct {
+	spec SpecKey
+	occurrence
+}
+
+// Record implements reports.Source.
+func (r *deviationReport) Record() *statev1.ReportRecord {
+	return &statev1.ReportRecord{
+		Spec: r.spec.Proto(), Step: r.ref.Proto(), State: r.t.To, Transition: transitionProto(r.t),
+		Judgement: r.judgement, Origin: r.origin, RunViolation: r.proof, EventTime: r.event,
 	}
-	s.report(r)
 }
 
 // noteConformance records the final conformance of a step: for the metrics, and at its instance if there is one.

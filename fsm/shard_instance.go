@@ -223,7 +223,7 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 	inst.state = r.t.To
 	inst.history.append(r.step, historyLimit(sp.definition))
 	found := s.advanceRun(sp, inst, r.leaves)
-	s.forbidByRun(sp, inst)
+	s.forbidByRun(sp, inst, inst.seq)
 	s.reportViolations(sp, next.key, inst, found)
 	s.schedule(next.key, inst)
 	next.forgetLost(req.id)

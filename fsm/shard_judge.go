@@ -14,8 +14,10 @@ import (
 type ruling struct {
 	// step has the transition, the verdict, and for a deviation that is decided, the judgement and the origin.
 	step
-	// judged is the transition that the verdict is about; see forbiddenAfterCause.
+	// judged is the transition that the verdict is about. Unless cause is 0, it begins where the step with that number had
+	// led; see forbiddenAfterCause.
 	judged *model.Transition
+	cause  uint64
 	// leaves is set if the shard must follow the instance through the specification from this step on.
 	leaves bool
 }
@@ -57,7 +59,7 @@ func (s *Shard) compareWithModel(p *specState, inst *instance, t model.Transitio
 	r.judged = r.t
 	if cause != 0 && p.mode == typesv1.ModelMode_MODEL_MODE_SEALED && (known || p.specifies(t)) {
 		if led := s.forbiddenAfterCause(p, inst, t, cause); led != nil {
-			r.judged, r.verdict = led, typesv1.Verdict_VERDICT_PENDING
+			r.judged, r.cause, r.verdict = led, cause, typesv1.Verdict_VERDICT_PENDING
 		}
 	}
 	return r, nil
@@ -80,17 +82,15 @@ func (s *Shard) lookUp(p *specState, inst *instance, t model.Transition, req req
 	r.judged = r.t
 	if reason == "" || reason == model.ReasonAllowed {
 		if led := s.forbiddenAfterCause(p, inst, t, req.cause); led != nil {
-			r.judged, reason = led, model.ReasonActionNotEnabled
+			r.judged, r.cause, reason = led, req.cause, model.ReasonActionNotEnabled
 		}
 	}
 	if reason == "" {
 		return r
 	}
-	r.judgement = p.lookedUp(*r.judged, reason)
-	r.verdict, r.leaves, r.judgement.MissingCauses = r.judgement.GetVerdict(), reason != model.ReasonAllowed, req.missing
-	if r.judged != r.t {
-		r.judgement.CauseState, r.judgement.CauseSeq = r.judged.From, req.cause
-	} else if !p.table().HasState(t.From) {
+	r.judgement = withCauses(p.lookedUp(*r.judged, reason), r.judged.From, r.cause, req.missing)
+	r.verdict, r.leaves = r.judgement.GetVerdict(), reason != model.ReasonAllowed
+	if !p.table().HasState(r.judged.From) {
 		r.origin = p.strayedBy(inst)
 	}
 	return r
@@ -114,6 +114,9 @@ func (s *Shard) takePath(p *specState, path []model.Transition) bool {
 // lookedUp returns the judgement for a reason of a look-up, without words; see inWords. By name, a model is equivalent
 // to its specification if both have the same transitions.
 func (p *specState) lookedUp(t model.Transition, reason string) *typesv1.Judgement {
+	if j := p.derived.forbidding[reason]; j != nil && j.GetPendingVersion() == p.pendingVersion {
+		return j
+	}
 	missing, extra := p.differences()
 	j := &typesv1.Judgement{
 		Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Reason: reason, Rule: string(model.RuleLookup), Grade: string(explain.ExtraBehaviour),
@@ -132,7 +135,12 @@ func (p *specState) lookedUp(t model.Transition, reason string) *typesv1.Judgeme
 		if missing == 0 || missing == 1 && p.specifies(t) {
 			j.Verdict, j.Grade = typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, string(explain.Equivalent)
 		}
+		return j
 	}
+	if p.derived.forbidding == nil {
+		p.derived.forbidding = map[string]*typesv1.Judgement{}
+	}
+	p.derived.forbidding[reason] = j
 	return j
 }
 

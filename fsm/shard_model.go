@@ -95,7 +95,7 @@ func newSpecState(key SpecKey) *specState {
 
 // define sets the definition. If it is nil, the specification counts as not installed.
 func (p *specState) define(d *typesv1.Specification) {
-	p.definition, p.rules, p.phrases, p.derived = d, rulesOf(d), &phrasebook{}, &derived{}
+	p.definition, p.rules, p.phrases, p.derived = d, rulesOf(d), &phrasebook{known: map[phraseKey]*typesv1.Judgement{}}, &derived{}
 	p.places = sync.OnceValue(func() *spec.Map { return spec.NewMap(d) })
 	p.table = sync.OnceValue(func() *lookup.Table { return lookup.New(d) })
 	p.specified = make(map[model.Transition]struct{}, len(d.GetTransitions())+1)

@@ -1,9 +1,6 @@
 package fsm
 
 import (
-	"fmt"
-	"sync"
-
 	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/lookup"
 	"github.com/spexio/spex/model"
@@ -39,6 +36,11 @@ func (p *specState) recalled(t model.Transition, v typesv1.Verdict, proven bool)
 		f.Specified = v == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT || found && missing > 0
 	}
 	return conformance.Of(f)
+}
+
+// conformanceAlone returns the conformance of a step without regard to its run.
+func (p *specState) conformanceAlone(st *step) string {
+	return conformance.Of(p.facts(*st.t, st.verdict, st.judgement))
 }
 
 // conformanceAt returns the conformance of a step of a history. If only the run shows that the step is forbidden, it
@@ -127,70 +129,4 @@ func (p *specState) rejects(r *StepResult) bool {
 // rejectsForbidden applies the error policy to a step that the specification does not allow.
 func rejectsForbidden(p *typesv1.ErrorPolicy) bool {
 	return p.GetDeviationNotEquivalent() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
-}
-
-// inWords completes a judgement that the shard made itself. Such a judgement is stored without its explanation, so
-// that it takes little room, and releases may word it differently.
-func (p *specState) inWords(t model.Transition, j *typesv1.Judgement) *typesv1.Judgement {
-	if j.GetReason() == "" || j.GetExplanation() != "" {
-		return j
-	}
-	w := p.wordsFor(t, j.GetReason())
-	return &typesv1.Judgement{
-		Verdict: j.Verdict, Reason: j.Reason, WithPending: j.WithPending, BaselineEquivalent: j.BaselineEquivalent, Rule: j.Rule, Grade: j.Grade,
-		SpecVersion: j.SpecVersion, ModelVersion: j.ModelVersion, PendingVersion: j.PendingVersion,
-		CauseState: j.CauseState, CauseSeq: j.CauseSeq, MissingCauses: j.MissingCauses, Explanation: w.explanation, AllowedActions: w.actions,
-	}
-}
-
-const (
-	// maxPhrases bounds a phrasebook.
-	maxPhrases = 256
-	// maxAllowedActions bounds Judgement.AllowedActions.
-	maxAllowedActions = 20
-)
-
-// phrasebook keeps the words for recent deviations: a bad deploy repeats a few of them many times.
-type phrasebook struct {
-	mu    sync.Mutex // guards known
-	known map[phraseKey]phrase
-}
-
-type phraseKey struct {
-	t      model.Transition
-	reason string
-}
-
-type phrase struct {
-	explanation string
-	actions     []string
-}
-
-// wordsFor explains a reason that the shard gave itself. p may be nil.
-func (p *specState) wordsFor(t model.Transition, reason string) phrase {
-	switch {
-	case reason == model.ReasonRunViolation:
-		return phrase{explanation: fmt.Sprintf("The model has %s, but the specification does not allow it after the earlier steps of the instance.", t)}
-	case p == nil || p.definition == nil:
-		return phrase{explanation: lookup.New(nil).Explain(t, reason)}
-	case !lookup.Judges(p.definition) && reason == model.ReasonActionNotInSpec: // the state may have a name of the model's own
-		return phrase{explanation: fmt.Sprintf("Specification %q has no action %q.", p.key.Name, t.Action)}
-	}
-	book, key := p.phrases, phraseKey{t, reason}
-	book.mu.Lock()
-	defer book.mu.Unlock()
-	w, ok := book.known[key]
-	if ok {
-		return w
-	}
-	w.explanation = p.table().Explain(t, reason)
-	if reason != model.ReasonAllowed {
-		w.actions = p.table().Actions(t.From)
-		w.actions = w.actions[:min(len(w.actions), maxAllowedActions)]
-	}
-	if book.known == nil || len(book.known) == maxPhrases {
-		book.known = map[phraseKey]phrase{}
-	}
-	book.known[key] = w
-	return w
 }

@@ -226,11 +226,11 @@ func (p *specState) deviationView(d *deviation) DeviationView {
 	}
 	v.Allowed = v.Conformance == conformance.New
 	if d.explanation == "" && d.reason != "" {
-		v.Explanation = p.wordsFor(d.t, d.reason).explanation
+		v.Explanation = p.explainReason(d.t, d.reason)
 	}
 	if d.run != nil {
 		v.RunViolation = p.explain(d.run)
-		if conformance.Of(p.factsOf(d)) != conformance.Forbidden {
+		if conformance.Of(p.factsOf(d)) != conformance.Forbidden || d.reason == model.ReasonRunViolation {
 			v.Explanation = v.RunViolation.GetExplanation()
 		}
 	}

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -28,10 +26,7 @@ type VerdictResult struct {
 
 // await lets a stored step wait for its verdict.
 func (s *Shard) await(p *specState, ref StepRef, r ruling, req request) {
-	w := &awaitingStep{ref: ref, spec: p.key, transition: r.judged, missing: req.missing}
-	if r.judged != r.t {
-		w.cause = req.cause
-	}
+	w := &awaitingStep{ref: ref, spec: p.key, transition: r.judged, cause: r.cause, missing: req.missing}
 	if p.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
 		w.settled, w.modelVersion, w.pendingVersion = true, p.modelVersion, p.pendingVersion
 	}
@@ -54,13 +49,7 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 	default:
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is not a verdict that can be recorded", j.GetVerdict())
 	}
-	if w.cause != 0 || len(w.missing) > 0 {
-		j = proto.CloneOf(j)
-		j.MissingCauses = w.missing
-	}
-	if w.cause != 0 {
-		j.CauseState, j.CauseSeq = w.transition.From, w.cause
-	}
+	j = withCauses(j, w.transition.From, w.cause, w.missing)
 	s.settle(w, j)
 	return Result{Value: &VerdictResult{Ref: ref, First: true, Judgement: j}}
 }
@@ -85,6 +74,9 @@ func (s *Shard) settle(w *awaitingStep, j *typesv1.Judgement) {
 	case j.GetVerdict() != typesv1.Verdict_VERDICT_OK:
 		o := occurrence{ref: w.ref, at: s.now}
 		if kept {
+			if s.forbidByRun(p, live, w.ref.Seq) {
+				j = live.history.at(w.ref.Seq).judgement
+			}
 			o = s.occurrenceAt(p, w.ref.Key, live, w.ref.Seq)
 		}
 		o.t, o.judgement = *w.transition, j

@@ -6,10 +6,11 @@ import (
 )
 
 // judgeApart corrects the judgement about a step for the accepted transitions of the model. If the model is not
-// equivalent, they may be the cause: then it would blame no step, or every step. An acceptance is about one transition,
-// so the reason comes from the model without them, unless the step begins behind them and the whole model knows more.
+// equivalent with the step, they may be the cause, unless it needs them to be equivalent without it.
+// An acceptance is about one transition, so the reason comes from the model without them, unless the step begins
+// behind them and the whole model knows more.
 func (c *Checker) judgeApart(t Transition, accepted []Transition, j *Judgement) {
-	if len(accepted) == 0 || j.Verdict != not || j.BaselineEquivalent {
+	if len(accepted) == 0 || j.Verdict != not || j.BaselineEquivalent && !c.without(accepted).equivalent() {
 		return
 	}
 	apart := c.without(accepted).judge(t)

@@ -51,8 +51,8 @@ const (
 	// ReasonUnknownState: the step begins in a state that the specification lacks. Only a server
 	// gives this reason, for a specification whose steps it looks up.
 	ReasonUnknownState = "UNKNOWN_STATE"
-	// ReasonRunViolation: the model has the step, but the specification does not allow it after the
-	// earlier steps of the instance. Only a server gives this reason.
+	// ReasonRunViolation: nothing speaks against the step by itself, but the specification does not
+	// allow it after the earlier steps of the instance. Only a server gives this reason.
 	ReasonRunViolation = "RUN_VIOLATION"
 )
 

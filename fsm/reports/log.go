@@ -52,17 +52,33 @@ type entry struct {
 	time int64
 	kind typesv1.ReportKind
 	raw  string
+	// source, if set, stands for raw.
+	source Source
 }
 
-func entryOf(r *statev1.ReportRecord) entry {
+// Source is a report in a form that is cheaper to keep than its encoding. It must be immutable.
+type Source interface {
+	// Record returns a new message with the report, without its id, time and kind.
+	Record() *statev1.ReportRecord
+}
+
+// put adds a report to its class. Reports arrive in the order of their ids.
+func (l *Log) put(r *statev1.ReportRecord) class {
 	raw, _ := proto.Marshal(r) // never fails: every string comes from another message
-	return entry{id: r.GetId(), time: r.GetTime(), kind: r.GetKind(), raw: string(raw)}
+	c := l.classOf(r.GetKind())
+	l.kept[c].Load(entry{id: r.GetId(), time: r.GetTime(), kind: r.GetKind(), raw: string(raw)})
+	return c
 }
 
 // report returns a new message with the report.
 func (e entry) report() *statev1.ReportRecord {
+	if e.source != nil {
+		r := e.source.Record()
+		r.Id, r.Time, r.Kind = e.id, e.time, e.kind
+		return r
+	}
 	r := &statev1.ReportRecord{}
-	_ = proto.Unmarshal([]byte(e.raw), r) // never fails: entryOf has encoded it
+	_ = proto.Unmarshal([]byte(e.raw), r) // never fails: put has encoded it
 	return r
 }
 
@@ -101,8 +117,14 @@ func (l *Log) Clone() Log {
 func (l *Log) Add(r *statev1.ReportRecord, now int64) {
 	r.Id, r.Time = l.next, now
 	l.next++
-	c := l.classOf(r.GetKind())
-	l.kept[c].Set(entryOf(r))
+	l.trim(l.put(r))
+}
+
+// AddSource is like Add, for a report that becomes a message only when it is read.
+func (l *Log) AddSource(kind typesv1.ReportKind, source Source, now int64) {
+	c := l.classOf(kind)
+	l.kept[c].Load(entry{id: l.next, time: now, kind: kind, source: source})
+	l.next++
 	l.trim(c)
 }
 
@@ -175,7 +197,7 @@ func (l *Log) Restore(r *statev1.ReportRecord) {
 	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_UNSPECIFIED {
 		r.Kind = typesv1.ReportKind_REPORT_KIND_DEVIATION
 	}
-	l.kept[l.classOf(r.GetKind())].Set(entryOf(r))
+	l.put(r)
 }
 
 // Ahead reports whether a report has an id that the log has not assigned yet.

@@ -49,7 +49,7 @@ func (l *Log) newest(before uint64, filter Filter, limit int) Page {
 // about reports whether an encoded report can be about the step of the filter. Comparing bytes is much cheaper than
 // decoding.
 func (f *Filter) about(e entry) bool {
-	return f.Step == nil || strings.Contains(e.raw, f.Step.Action) && strings.Contains(e.raw, f.Step.From) && strings.Contains(e.raw, f.Step.To)
+	return f.Step == nil || e.source != nil || strings.Contains(e.raw, f.Step.Action) && strings.Contains(e.raw, f.Step.From) && strings.Contains(e.raw, f.Step.To)
 }
 
 func (f *Filter) matchesStep(r *statev1.ReportRecord) bool {

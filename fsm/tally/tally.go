@@ -130,6 +130,16 @@ func (c Counts) List(spec Spec, first uint64, withSeries bool, now int64) []*sta
 	})
 }
 
+// Last returns the time of the newest counted step of a specification, 0 if there is none. first is as in List.
+func (c Counts) Last(spec Spec, first uint64) (last int64) {
+	if all := c[spec]; all != nil && all.first >= first {
+		for _, t := range all.of {
+			last = max(last, t.last)
+		}
+	}
+	return last
+}
+
 // since lists the frequencies of the last minutes or hours. unit is the length of one minute or
 // hour, and keep is how many of them to list, including the present one.
 func (s *series) since(now int64, unit time.Duration, keep uint32) []uint32 {

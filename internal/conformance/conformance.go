@@ -39,7 +39,7 @@ func Of(f Facts) string {
 	switch {
 	case f.Verdict == typesv1.Verdict_VERDICT_PENDING:
 		return Pending
-	case f.Proven, f.Reason == model.ReasonActionNotInSpec:
+	case f.Proven, f.Reason == model.ReasonActionNotInSpec, f.Reason == model.ReasonRunViolation:
 		return Forbidden
 	case f.Verdict == typesv1.Verdict_VERDICT_UNSPECIFIED:
 		return ""

@@ -24,8 +24,6 @@ func (t *Table) Actions(state string) []string {
 // Explain says why a step is forbidden, for a reason that Find returned, or that it is new, for model.ReasonAllowed.
 func (t *Table) Explain(step model.Transition, reason string) string {
 	switch {
-	case t.initial == "":
-		return describe(step) + " deviated from a version of the specification that is retired."
 	case reason == model.ReasonAllowed:
 		return t.explainNew(step)
 	case step.Action == spec.Initialisation:

@@ -26,7 +26,7 @@ type Table struct {
 	parts []*graph
 }
 
-// New prepares a valid specification. For nil it returns a table that knows nothing.
+// New prepares a valid specification.
 func New(s *typesv1.Specification) *Table {
 	t := &Table{initial: s.GetInitialState(), whole: newGraph(s.GetName(), s.GetInitialState(), s.GetTransitions())}
 	for _, p := range s.GetParts() {

@@ -222,14 +222,21 @@ func (x *Topic) GetMessage() *NotifyMessage {
 
 // Seen is what happened on a topic.
 type Seen struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Count         uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	Instances     uint32                 `protobuf:"varint,2,opt,name=instances,proto3" json:"instances,omitempty"`
-	LastTime      int64                  `protobuf:"varint,3,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
-	LastInstance  string                 `protobuf:"bytes,4,opt,name=last_instance,json=lastInstance,proto3" json:"last_instance,omitempty"`
-	SpecVersion   uint64                 `protobuf:"varint,5,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Count        uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Instances    uint32                 `protobuf:"varint,2,opt,name=instances,proto3" json:"instances,omitempty"`
+	LastTime     int64                  `protobuf:"varint,3,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
+	LastInstance string                 `protobuf:"bytes,4,opt,name=last_instance,json=lastInstance,proto3" json:"last_instance,omitempty"`
+	SpecVersion  uint64                 `protobuf:"varint,5,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	// The worst conformance of the steps; empty for timeouts and lost steps, and from a sender before this field.
+	Conformance string `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	// How many of the counted steps are consequences of the topic's transition.
+	Consequences uint64 `protobuf:"varint,231,opt,name=consequences,proto3" json:"consequences,omitempty"`
+	// When the earliest and the latest step happened: its event time, or else the time of its report.
+	FirstEventTime int64 `protobuf:"varint,232,opt,name=first_event_time,json=firstEventTime,proto3" json:"first_event_time,omitempty"`
+	LastEventTime  int64 `protobuf:"varint,233,opt,name=last_event_time,json=lastEventTime,proto3" json:"last_event_time,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Seen) Reset() {
@@ -293,6 +300,34 @@ func (x *Seen) GetLastInstance() string {
 func (x *Seen) GetSpecVersion() uint64 {
 	if x != nil {
 		return x.SpecVersion
+	}
+	return 0
+}
+
+func (x *Seen) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *Seen) GetConsequences() uint64 {
+	if x != nil {
+		return x.Consequences
+	}
+	return 0
+}
+
+func (x *Seen) GetFirstEventTime() int64 {
+	if x != nil {
+		return x.FirstEventTime
+	}
+	return 0
+}
+
+func (x *Seen) GetLastEventTime() int64 {
+	if x != nil {
+		return x.LastEventTime
 	}
 	return 0
 }
@@ -393,13 +428,17 @@ const file_spex_state_v1_notify_proto_rawDesc = "" +
 	"\n" +
 	"told_count\x18\n" +
 	" \x01(\x04R\ttoldCount\x126\n" +
-	"\amessage\x18\v \x01(\v2\x1c.spex.state.v1.NotifyMessageR\amessage\"\x9f\x01\n" +
+	"\amessage\x18\v \x01(\v2\x1c.spex.state.v1.NotifyMessageR\amessage\"\xbb\x02\n" +
 	"\x04Seen\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x1b\n" +
 	"\tlast_time\x18\x03 \x01(\x03R\blastTime\x12#\n" +
 	"\rlast_instance\x18\x04 \x01(\tR\flastInstance\x12!\n" +
-	"\fspec_version\x18\x05 \x01(\x04R\vspecVersion\"\x85\x01\n" +
+	"\fspec_version\x18\x05 \x01(\x04R\vspecVersion\x12!\n" +
+	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12#\n" +
+	"\fconsequences\x18\xe7\x01 \x01(\x04R\fconsequences\x12)\n" +
+	"\x10first_event_time\x18\xe8\x01 \x01(\x03R\x0efirstEventTime\x12'\n" +
+	"\x0flast_event_time\x18\xe9\x01 \x01(\x03R\rlastEventTime\"\x85\x01\n" +
 	"\rNotifyMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12'\n" +
