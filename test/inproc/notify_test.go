@@ -10,6 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/tally"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/webhook"
 	"github.com/spexio/spex/webhook/format"
@@ -177,4 +184,128 @@ func testNotificationsAreTried(t *testing.T) {
 	if n := len(hook.received()); n != 2 {
 		t.Errorf("%d test messages arrived", n)
 	}
+}
+
+// impatientWalk is looked up, and holds steps for a second.
+func impatientWalk() *typesv1.Specification {
+	s := pingPong("walk")
+	s.FirstModel, s.CauseTimeout = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION, durationpb.New(time.Second)
+	s.Transitions = append(s.Transitions, &typesv1.Transition{From: "left", Action: "toss", To: "left"}, &typesv1.Transition{From: "left", Action: "toss", To: "right"})
+	return s
+}
+
+// Consequences count under their origin, unless that was accepted. Lost steps are notified, and times are event times.
+func TestMessagesBlameTheRightStep(t *testing.T) { inBubble(t, testMessagesBlameTheRightStep) }
+
+func testMessagesBlameTheRightStep(t *testing.T) {
+	var hook receiver
+	cl := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1, Configure: hook.configure}).Client()
+	apply(t, cl, impatientWalk())
+	for _, id := range []string{"a", "b", "c", "d"} {
+		mustInit(t, cl, "walk", id)
+	}
+	if _, err := cl.AcceptDeviations(testContext(t), client.Acceptance{Force: true, Review: client.Review{
+		Spec: "walk", Transitions: []*typesv1.Transition{{From: "left", Action: "sit", To: "bench"}}, Owner: "ann", Reason: "tired",
+	}}); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(5 * time.Second)
+	early, late := time.Now().AddDate(-2, 0, 0), time.Now().AddDate(-1, 0, 0)
+	origin := step(t, cl, "a", "hop", "ditch", client.WithEventTime(late))
+	step(t, cl, "b", "hop", "ditch", client.WithEventTime(early))
+	step(t, cl, "b", "crawl", "left", client.WithEventTime(early))
+	step(t, cl, "c", "sit", "bench")
+	step(t, cl, "c", "nap", "left")
+	step(t, cl, "d", "toss", "", client.WithAfter("never"))
+	step(t, cl, "nobody", "ping", "right", client.WithAfter("never"))
+	got := map[string]format.Message{}
+	time.Sleep(11 * time.Minute) // a step without an instance is held for the default time
+	for _, e := range hook.received() {
+		got[e.Data.Title] = e.Data
+	}
+	if m := got["walk: deviation left --[hop]-> ditch"]; m.Count != 3 || m.Consequences != 1 || m.Conformance != "forbidden" || m.Explanation != origin.GetExplanation() ||
+		!m.Since.Equal(early) || !m.Last.Equal(late) || m.Instance != "a" {
+		t.Errorf("the origin has the message %+v", m)
+	}
+	for _, title := range []string{"walk: deviation bench --[nap]-> left", "walk: lost step toss", "Lost step without an instance: ping"} {
+		if m := got[title]; m.Count != 1 || m.Explanation == "" || len(got) != 4 {
+			t.Fatalf("want %q among four messages, got %+v", title, got)
+		}
+	}
+}
+
+// The counts of all nodes add up to each step once, and a restart neither counts the log again nor forgets the last step.
+func TestNodesCountEachStepOnce(t *testing.T) { inBubble(t, testNodesCountEachStepOnce) }
+
+func testNodesCountEachStepOnce(t *testing.T) {
+	c := Start(t, Options{Shards: 2})
+	cl, s, name := c.Client(), impatientWalk(), tally.Spec{Namespace: "default", Name: "walk"}
+	s.TransitionTimeout = durationpb.New(5 * time.Second)
+	check := func(when string, want fsm.Activity, last int64) {
+		t.Helper()
+		time.Sleep(10 * time.Second)
+		var sum fsm.Activity
+		for node := range 3 {
+			n, ok := c.Server(node).Node().Workflows()[name]
+			if !ok || n.LastStep != last {
+				t.Errorf("%s: node %d has %+v, %t, want the last step at %d", when, node, n, ok, last)
+			}
+			sum = fsm.Activity{OK: sum.OK + n.OK, Forbidden: sum.Forbidden + n.Forbidden, Timeouts: sum.Timeouts + n.Timeouts, Held: sum.Held + n.Held, Lost: sum.Lost + n.Lost}
+		}
+		if sum != want {
+			t.Errorf("%s: counted %+v, want %+v", when, sum, want)
+		}
+	}
+	apply(t, cl, s)
+	check("before any step", fsm.Activity{}, 0)
+	mustInit(t, cl, "walk", "a")
+	step(t, cl, "a", "toss", "", client.WithAfter("never"))
+	check("a lost step", fsm.Activity{OK: 1, Timeouts: 1, Held: 1, Lost: 1}, history(t, cl, "a")[0].GetTime().AsTime().UnixNano())
+	for range 2 {
+		step(t, cl, "a", "hop", "right", client.WithRequestID("twice"))
+	}
+	last := history(t, cl, "a")[1].GetTime().AsTime().UnixNano()
+	check("a forbidden step", fsm.Activity{OK: 1, Forbidden: 1, Timeouts: 2, Held: 1, Lost: 1}, last)
+	for node := range 3 {
+		c.Kill(node)
+		c.Relaunch(node)
+		c.AwaitReady(node)
+	}
+	check("after restarts", fsm.Activity{}, last)
+	if _, err := c.Client(0).DeleteSpecification(testContext(t), "walk"); err != nil {
+		t.Fatal(err)
+	}
+	if n, ok := c.Server(0).Node().Workflows()[name]; ok {
+		t.Errorf("a deleted specification has %+v", n)
+	}
+	apply(t, c.Client(0), s)
+	check("applied again", fsm.Activity{}, 0)
+}
+
+// An acknowledged version is the one with which every node begins instances. A silent node delays the call only briefly.
+func TestEveryNodeBeginsInTheAppliedVersion(t *testing.T) {
+	inBubble(t, testEveryNodeBeginsInTheAppliedVersion)
+}
+
+func testEveryNodeBeginsInTheAppliedVersion(t *testing.T) {
+	c := Start(t, Options{Shards: 1})
+	leader, s := c.Leader(0, 0), impatientWalk()
+	change := func() uint64 {
+		s.Transitions = append(s.Transitions, &typesv1.Transition{From: "left", Action: fmt.Sprint("a", len(s.Transitions)), To: "right"})
+		resp, err := c.Server(leader).Node().ApplySpecification(testContext(t), "default", s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return resp.GetVersion()
+	}
+	for i := range 12 {
+		version, id := change(), fmt.Sprint("w", i)
+		resp, err := c.Server(i%3).Node().InitInstance(testContext(t), &spexv1.InitInstanceRequest{Namespace: "default", Spec: "walk", Id: id, RequestId: id})
+		if err != nil || resp.GetSpecVersion() != version {
+			t.Errorf("node %d began in version %d, want %d: %v", i%3, resp.GetSpecVersion(), version, err)
+		}
+	}
+	c.Silence((leader + 1) % 3)
+	defer c.Heal()
+	within(t, 2*time.Second, "a change while a node is silent", func() { change() })
 }

@@ -3,6 +3,7 @@
 package digest
 
 import (
+	"cmp"
 	"hash/fnv"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -17,21 +19,23 @@ import (
 
 // The kinds of topics.
 const (
-	// Deviation is a step that the specification does not allow, or that may violate it.
+	// Deviation is a forbidden or unclear step, together with its consequences.
 	Deviation = "deviation"
 	// NewStep is a step that the model had not seen, and that the specification allows.
 	NewStep = "new"
 	// Timeout is a state in which an instance stays for too long.
 	Timeout = "timeout"
+	// Lost is a held step that could not be applied.
+	Lost = "lost"
 )
 
 // Kinds returns all kinds of topics.
-func Kinds() []string { return []string{Deviation, NewStep, Timeout} }
+func Kinds() []string { return []string{Deviation, NewStep, Timeout, Lost} }
 
 // Reports are the kinds of reports that a Digest counts.
 var Reports = []typesv1.ReportKind{
 	typesv1.ReportKind_REPORT_KIND_DEVIATION, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION,
-	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT,
+	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_LOST_STEP,
 }
 
 const (
@@ -43,7 +47,10 @@ const (
 	// maxTopics and maxOfSpec bound the topics in all, and those of one kind for one specification. Further ones
 	// share a topic. maxBytes is the size of the state from which on topics are shared too.
 	maxTopics, maxOfSpec, maxBytes = 150, 20, 64 << 10
-	maxExplanation                 = 400
+	// From crowdedTopics or crowdedBytes on, only the first topic of a kind for a specification is its own. So floods
+	// leave room for other specifications.
+	crowdedTopics, crowdedBytes = maxTopics / 2, maxBytes / 2
+	maxExplanation              = 400
 )
 
 // Rules say what becomes a message.
@@ -57,7 +64,8 @@ type Rules struct {
 
 func (r *Rules) want(kind string, report *spexv1.Report) bool {
 	has := func(list []string, name string) bool { return len(list) == 0 || slices.Contains(list, name) }
-	return has(r.Kinds, kind) && has(r.Namespaces, report.GetNamespace()) && has(r.Specs, report.GetSpec())
+	// A lost step without an instance may have been meant for any specification.
+	return has(r.Kinds, kind) && has(r.Namespaces, report.GetNamespace()) && (report.GetSpec() == "" || has(r.Specs, report.GetSpec()))
 }
 
 // Digest counts what happens by topic, and makes messages about it. It is not safe for concurrent use.
@@ -137,17 +145,16 @@ func (d *Digest) Take(r *spexv1.Report, now time.Time) bool {
 	}
 	t := d.topic(kind, r)
 	seen := t.GetSeen()
-	if why := explanationOf(r); why != "" {
-		t.Explanation = cut(why)
-	}
-	if d.recent.has(step{t, r.GetNamespace(), r.GetInstance(), r.GetIncarnation(), r.GetSeq()}) {
-		return true // a second report about the same step, for example about its run
-	}
-	if t.FirstTime == 0 {
-		t.FirstTime = at.UnixNano()
+	judge(t, r)
+	// Only steps that deviate have several reports. Lost steps have no seq of their own.
+	if kind == Deviation && d.recent.has(step{t, r.GetNamespace(), r.GetInstance(), r.GetIncarnation(), r.GetSeq()}) {
+		return true
 	}
 	seen.Count++
-	seen.LastTime, seen.LastInstance, seen.SpecVersion = max(seen.GetLastTime(), at.UnixNano()), r.GetInstance(), r.GetSpecVersion()
+	if r.GetOrigin().GetDeviates() {
+		seen.Consequences++
+	}
+	date(t, r)
 	if h := hash(r.GetNamespace(), r.GetInstance()); len(t.GetInstances()) <= MaxInstances && !slices.Contains(t.GetInstances(), h) {
 		t.Instances = append(t.Instances, h)
 		seen.Instances = uint32(len(t.GetInstances()))
@@ -155,28 +162,56 @@ func (d *Digest) Take(r *spexv1.Report, now time.Time) bool {
 	return true
 }
 
+// kindOf returns the kind of topic that a report counts for, or "".
 func kindOf(r *spexv1.Report) string {
-	switch r.GetKind() {
-	case typesv1.ReportKind_REPORT_KIND_TIMEOUT:
+	switch {
+	case r.GetKind() == typesv1.ReportKind_REPORT_KIND_TIMEOUT:
 		return Timeout
-	case typesv1.ReportKind_REPORT_KIND_DEVIATION:
-		if r.GetAllowed() {
-			return NewStep
+	case r.GetKind() == typesv1.ReportKind_REPORT_KIND_LOST_STEP:
+		// Reports have a reason once all nodes know this kind. An older sender would call such a topic a deviation.
+		if r.GetLossReason() == typesv1.LossReason_LOSS_REASON_UNSPECIFIED {
+			return ""
 		}
-		return Deviation
-	case typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION:
-		return Deviation
+		return Lost
+	case !slices.Contains(Reports, r.GetKind()), r.GetAlsoDeviation(), r.GetConformance() == conformance.OK:
+		return ""
+	case r.GetConformance() == conformance.New:
+		return NewStep
 	}
-	return ""
+	return Deviation
 }
 
-func explanationOf(r *spexv1.Report) string {
-	for _, why := range []string{r.GetRunViolation().GetExplanation(), r.GetJoint().GetExplanation(), r.GetJudgement().GetExplanation()} {
-		if why != "" {
-			return why
+// judge gives a topic the worst conformance of its steps, with an explanation of that. It prefers the explanation of the
+// topic's own transition to that of a consequence.
+func judge(t *statev1.Topic, r *spexv1.Report) {
+	worse := conformance.Severity(r.GetConformance()) - conformance.Severity(t.Seen.Conformance)
+	if worse > 0 {
+		if t.Seen.Conformance != "" {
+			t.ToldAt = 0 // what was unclear is forbidden: that must not wait for the interval
 		}
+		t.Seen.Conformance = r.GetConformance()
 	}
-	return ""
+	if t.GetTransition() != nil && r.GetExplanation() != "" && (worse > 0 || worse == 0 && !r.GetOrigin().GetDeviates()) {
+		t.Explanation = cut(r.GetExplanation())
+	}
+}
+
+// date notes when a step was stored, and when it happened. A topic has event times only once a report had one: older
+// senders would not keep them up to date, and they are gone by then.
+func date(t *statev1.Topic, r *spexv1.Report) {
+	seen, stored := t.GetSeen(), r.GetTime().AsTime().UnixNano()
+	happened := stored
+	if r.GetEventTime() != nil {
+		happened = r.GetEventTime().AsTime().UnixNano()
+	}
+	first, last := cmp.Or(seen.FirstEventTime, t.FirstTime, happened), cmp.Or(seen.LastEventTime, seen.LastTime, happened)
+	if r.GetEventTime() != nil || seen.LastEventTime != 0 {
+		seen.FirstEventTime, seen.LastEventTime = min(first, happened), max(last, happened)
+	}
+	if happened >= last {
+		seen.LastInstance, seen.SpecVersion = r.GetInstance(), r.GetSpecVersion()
+	}
+	t.FirstTime, seen.LastTime = cmp.Or(t.FirstTime, stored), max(seen.LastTime, stored)
 }
 
 // cut bounds the length of an explanation.
@@ -202,22 +237,30 @@ func (d *Digest) topic(kind string, r *spexv1.Report) *statev1.Topic {
 	own := &statev1.Topic{Kind: kind, Namespace: r.GetNamespace(), Spec: r.GetSpec(), Transition: r.GetTransition(), Seen: &statev1.Seen{}}
 	if kind == Timeout {
 		own.Transition = &typesv1.Transition{To: r.GetState()}
+	} else if r.GetOrigin().GetDeviates() {
+		own.Transition = r.GetOrigin().GetTransition()
 	}
 	if t := d.topics[keyOf(own)]; t != nil {
 		return t
 	}
 	ofSpec := 0
 	for k := range d.topics {
-		if k.kind == kind && k.namespace == own.GetNamespace() && k.spec == own.GetSpec() {
+		// Steps without an instance count as one specification: callers choose their namespaces freely.
+		if k.kind == kind && k.spec == own.GetSpec() && (k.namespace == own.GetNamespace() || k.spec == "") {
 			ofSpec++
 		}
 	}
-	full := len(d.topics) >= maxTopics || proto.Size(d.state) > maxBytes
-	if ofSpec >= maxOfSpec || full {
-		own.Transition = nil
+	shared := d.topics[key{kind: kind, namespace: own.GetNamespace(), spec: own.GetSpec()}]
+	if shared != nil && ofSpec >= maxOfSpec {
+		return shared // spares a flood the cost of the size
 	}
-	if full {
-		own.Namespace, own.Spec = "", ""
+	size := proto.Size(d.state)
+	full := len(d.topics) >= maxTopics || size > maxBytes
+	if full || ofSpec >= maxOfSpec || ofSpec > 0 && (len(d.topics) >= crowdedTopics || size > crowdedBytes) {
+		own.Transition = nil
+		if full && shared == nil || own.GetSpec() == "" {
+			own.Namespace, own.Spec = "", ""
+		}
 	}
 	if t := d.topics[keyOf(own)]; t != nil {
 		return t

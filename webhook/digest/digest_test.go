@@ -19,7 +19,7 @@ var begin = time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 func deviation(at time.Time, instance, action string) *spexv1.Report {
 	return &spexv1.Report{
 		Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Time: timestamppb.New(at), Namespace: "default", Spec: "order", SpecVersion: 2, Instance: instance, Seq: uint64(at.UnixNano()),
-		Transition: &typesv1.Transition{From: "new", Action: action, To: "shipped"}, Judgement: &typesv1.Judgement{Explanation: "because"},
+		Transition: &typesv1.Transition{From: "new", Action: action, To: "shipped"}, Conformance: "forbidden", Explanation: "because",
 	}
 }
 
@@ -89,7 +89,7 @@ func TestReportsOfOneStepCountOnce(t *testing.T) {
 	l := newLab(t, Rules{Every: time.Hour})
 	step := deviation(l.now, "a", "ship")
 	run := proto.CloneOf(step)
-	run.Kind, run.RunViolation = typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, &typesv1.RunViolation{Explanation: "of the run"}
+	run.Kind, run.Explanation = typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, "of the run"
 	l.take(step)
 	l.take(deviation(l.now, "b", "ship")) // from another shard
 	l.take(run)
@@ -111,7 +111,7 @@ func TestTimeoutsAreGroupedByState(t *testing.T) {
 
 func TestRulesSelect(t *testing.T) {
 	allowed := deviation(begin, "a", "ship")
-	allowed.Allowed = true
+	allowed.Conformance = "new"
 	timeout := deviation(begin, "a", "ship")
 	timeout.Kind = typesv1.ReportKind_REPORT_KIND_TIMEOUT
 	life := deviation(begin, "a", "ship")
@@ -156,7 +156,7 @@ func TestManyTopicsShareOne(t *testing.T) {
 		for i := range c.specs * c.actions {
 			r := deviation(l.now, c.prefix+c.prefix+fmt.Sprint("i", i), c.prefix+fmt.Sprint("a", i%c.actions))
 			r.Spec = fmt.Sprint(c.prefix, "s", i/c.actions)
-			r.Judgement.Explanation = long + long
+			r.Explanation = long + long
 			l.take(r)
 		}
 		if !l.Compose(l.now) {
@@ -253,4 +253,48 @@ func TestClockWasAhead(t *testing.T) {
 	l.want("too early")
 	l.now = l.now.Add(time.Hour)
 	l.want("after an hour", "deviation ship 1+1 of 2")
+}
+
+func TestUnclearIsADeviationAndForbiddenIsNews(t *testing.T) {
+	l := newLab(t, Rules{Every: time.Hour})
+	r := deviation(l.now, "a", "ship")
+	r.Conformance, r.Explanation = "unclear", "perhaps"
+	l.take(r)
+	l.want("unclear", "deviation ship 0+1 of 1")
+	l.take(deviation(l.now, "b", "ship"))
+	r.Instance = "c"
+	l.take(r)
+	l.want("forbidden", "deviation ship 1+2 of 3")
+	if topic := l.State().GetTopics()[0]; topic.GetSeen().GetConformance() != "forbidden" || topic.GetExplanation() != "because" {
+		t.Errorf("got %v", topic)
+	}
+}
+
+func TestFloodsLeaveRoomForAnotherSpecification(t *testing.T) {
+	for _, padding := range []string{"", string(make([]byte, 250))} {
+		l := newLab(t, Rules{Every: time.Hour})
+		for i := range 600 {
+			r := deviation(l.now, fmt.Sprint(padding, i), fmt.Sprint(padding, i))
+			r.Spec, r.Explanation = fmt.Sprint("s", i/50), padding+padding
+			l.take(r)
+			r.Kind, r.LossReason, r.Namespace, r.Spec = typesv1.ReportKind_REPORT_KIND_LOST_STEP, typesv1.LossReason_LOSS_REASON_NO_INSTANCE, fmt.Sprint("n", i), ""
+			l.take(r)
+		}
+		l.deliver()
+		l.take(deviation(l.now, "a", "ship"))
+		l.want("a later bug", "deviation ship 0+1 of 1")
+	}
+}
+
+func TestLostSteps(t *testing.T) {
+	l := newLab(t, Rules{Every: time.Hour, Specs: []string{"order"}})
+	r := deviation(l.now, "a", "ship")
+	r.Kind, r.Spec, r.Conformance = typesv1.ReportKind_REPORT_KIND_LOST_STEP, "", ""
+	if l.Take(r, l.now) {
+		t.Error("the state has a kind of topic that older nodes do not know")
+	}
+	r.LossReason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
+	l.take(r)
+	l.take(r)
+	l.want("two steps of one identifier", "lost ship 0+2 of 1")
 }

@@ -2,6 +2,7 @@ package format
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -103,7 +104,7 @@ type alert struct {
 	GeneratorURL string            `json:"generatorURL,omitempty"`
 }
 
-var alertNames = map[string]string{digest.Deviation: "SpexDeviation", digest.NewStep: "SpexNewStep", digest.Timeout: "SpexTimeout", Test: "SpexTest"}
+var alertNames = map[string]string{digest.Deviation: "SpexDeviation", digest.NewStep: "SpexNewStep", digest.Timeout: "SpexTimeout", digest.Lost: "SpexLostStep", Test: "SpexTest"}
 
 // alert returns an alert whose labels are the same for all messages about a topic. While the topic goes on, there is
 // another message before the alert ends.
@@ -118,11 +119,16 @@ func (s *Sender) alert(m *Message, now time.Time) alert {
 			a.Labels[name] = value
 		}
 	}
-	if m.Transition != nil {
+	if m.Conformance != "" {
+		a.Annotations["conformance"] = m.Conformance // as a label it would begin another alert when it changes
+	}
+	if m.Transition != nil && m.Kind == digest.Lost {
+		a.Labels["action"] = m.Transition.Action
+	} else if m.Transition != nil {
 		a.Labels["step"] = m.Transition.String()
 	}
 	if m.Since != nil {
-		a.StartsAt = *m.Since
+		a.StartsAt = cmp.Or(m.stored, *m.Since) // an event time may be later than EndsAt, which Alertmanager refuses
 	}
 	if m.Kind == Test {
 		a.Labels["severity"], a.EndsAt = "none", now.Add(5*time.Minute).UTC()

@@ -47,8 +47,11 @@ func TestMessages(t *testing.T) {
 			t.Namespace, t.Spec, t.Transition.To = "a b", "it's", "100% & more\n"
 		}, `a b/it's: deviation new --[ship]-> 100% & more\n`, "", "https://spex.test/#/specifications/it%27s/deviation?action=ship&from=new&ns=a+b&to=100%25+%26+more%0A&version=2",
 			`spex deviations --spec 'it'\''s' --namespace 'a b'`},
-		"beginning": {func(t *statev1.Topic) { t.Transition = &typesv1.Transition{Action: "__init__", To: "odd"} }, "order: deviation begin in odd", "", "", ""},
-		"new step":  {func(t *statev1.Topic) { t.Kind = digest.NewStep }, "order: new step, which the specification allows: new --[ship]-> shipped", "", "", ""},
+		"unclear":           {func(t *statev1.Topic) { t.Message.Seen.Conformance = "unclear" }, "order: deviation new --[ship]-> shipped (unclear)", "", "", ""},
+		"lost":              {func(t *statev1.Topic) { t.Kind = digest.Lost }, "order: lost step ship", "", "https://spex.test/#/instances/order-17", "spex instance get order-17"},
+		"shared lost steps": {func(t *statev1.Topic) { t.Kind, t.Transition = digest.Lost, nil }, "order: more held steps are lost", "", "", ""},
+		"beginning":         {func(t *statev1.Topic) { t.Transition = &typesv1.Transition{Action: "__init__", To: "odd"} }, "order: deviation begin in odd", "", "", ""},
+		"new step":          {func(t *statev1.Topic) { t.Kind = digest.NewStep }, "order: new step, which the specification allows: new --[ship]-> shipped", "", "", ""},
 		"timeout": {func(t *statev1.Topic) {
 			t.Kind, t.Transition, t.Explanation = digest.Timeout, &typesv1.Transition{To: "paid"}, ""
 		}, "order: timeout in paid",
@@ -116,6 +119,7 @@ func TestAlertmanager(t *testing.T) {
 	encode(t, Alertmanager, sender.About(topic(nil)), &second)
 	encode(t, Alertmanager, sender.About(topic(func(t *statev1.Topic) {
 		t.Message.Seen.Count, t.Message.Seen.LastInstance, t.Message.Seen.SpecVersion = 1, "other", 1
+		t.Message.Seen.Conformance, t.Message.Seen.FirstEventTime = "unclear", at.AddDate(1, 0, 0).UnixNano()
 	})), &first)
 	if len(first) != 1 || len(second) != 1 {
 		t.Fatalf("%d and %d alerts", len(first), len(second))

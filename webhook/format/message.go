@@ -2,6 +2,7 @@
 package format
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/termtext"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/webhook/digest"
@@ -41,21 +43,29 @@ type Message struct {
 	// if the message is about several steps or states.
 	Transition *Transition `json:"transition,omitempty"`
 	State      string      `json:"state,omitempty"`
-	// Explanation says why a step deviates.
+	// Conformance is the worst of the steps: "forbidden", "unclear" or "new". Timeouts and lost steps have none.
+	Conformance string `json:"conformance,omitempty"`
+	// Explanation says why a step deviates, or why it is lost.
 	Explanation string `json:"explanation,omitempty"`
 	// Count is how often it happened since Since, and NewCount how often since the last message.
 	Count    uint64 `json:"count"`
 	NewCount uint64 `json:"new_count"`
+	// Consequences is how many of Count are later forbidden steps whose origin is Transition.
+	Consequences uint64 `json:"consequences,omitempty"`
 	// Instances is how many instances there were, up to a limit; MoreInstances is set beyond it.
 	Instances     uint32 `json:"instances"`
 	MoreInstances bool   `json:"more_instances,omitempty"`
 	// Instance is one of them, the last one.
-	Instance string     `json:"instance,omitempty"`
-	Since    *time.Time `json:"since,omitempty"`
-	Last     *time.Time `json:"last,omitempty"`
+	Instance string `json:"instance,omitempty"`
+	// Since and Last are event times, for steps that have one.
+	Since *time.Time `json:"since,omitempty"`
+	Last  *time.Time `json:"last,omitempty"`
 	// Link is the page of the console, and Command shows the same in a terminal.
 	Link    string `json:"link,omitempty"`
 	Command string `json:"command,omitempty"`
+
+	// stored is when the first step was stored.
+	stored time.Time
 }
 
 // Transition is a step in a message.
@@ -87,12 +97,13 @@ func (s *Sender) Trial(node string, now time.Time) *Message {
 func (s *Sender) About(t *statev1.Topic) *Message {
 	m := t.GetMessage()
 	seen := m.GetSeen()
-	since, last := time.Unix(0, t.GetFirstTime()).UTC(), time.Unix(0, seen.GetLastTime()).UTC()
+	since, last := time.Unix(0, cmp.Or(seen.GetFirstEventTime(), t.GetFirstTime())).UTC(), time.Unix(0, cmp.Or(seen.GetLastEventTime(), seen.GetLastTime())).UTC()
 	out := &Message{
 		ID: s.id(strconv.FormatUint(m.GetNumber(), 10)), Kind: t.GetKind(), Time: time.Unix(0, m.GetTime()).UTC(), Cluster: s.ClusterName,
 		Namespace: t.GetNamespace(), Spec: t.GetSpec(), Version: seen.GetSpecVersion(),
 		Count: seen.GetCount(), NewCount: seen.GetCount() - m.GetToldBefore(), Instances: min(seen.GetInstances(), digest.MaxInstances),
 		MoreInstances: seen.GetInstances() > digest.MaxInstances, Instance: seen.GetLastInstance(), Since: &since, Last: &last,
+		Conformance: seen.GetConformance(), Consequences: seen.GetConsequences(), stored: time.Unix(0, t.GetFirstTime()).UTC(),
 	}
 	if tr := t.GetTransition(); tr != nil && t.GetKind() == digest.Timeout {
 		out.State = tr.GetTo()
@@ -111,6 +122,14 @@ func title(m *Message) string {
 		spec = termtext.Visible(m.Namespace) + "/" + spec
 	}
 	switch {
+	case m.Kind == digest.Lost && m.Spec == "" && m.Transition == nil:
+		return "More held steps are lost"
+	case m.Kind == digest.Lost && m.Spec == "":
+		return "Lost step without an instance: " + termtext.Visible(m.Transition.Action)
+	case m.Kind == digest.Lost && m.Transition == nil:
+		return spec + ": more held steps are lost"
+	case m.Kind == digest.Lost:
+		return spec + ": lost step " + termtext.Visible(m.Transition.Action)
 	case m.Spec == "" && m.Kind == digest.Timeout:
 		return "More specifications have instances that time out"
 	case m.Spec == "":
@@ -125,6 +144,8 @@ func title(m *Message) string {
 		return spec + ": new step, which the specification allows: " + m.Transition.String()
 	case m.Transition == nil:
 		return spec + ": more kinds of deviations"
+	case m.Conformance == conformance.Unclear:
+		return spec + ": deviation " + m.Transition.String() + " (unclear)"
 	}
 	return spec + ": deviation " + m.Transition.String()
 }
@@ -146,6 +167,11 @@ func text(m *Message) string {
 	}
 	if m.NewCount != m.Count {
 		fmt.Fprintf(&b, " %d of them are new since the last message.", m.NewCount)
+	}
+	if m.Consequences == 1 {
+		b.WriteString(" This includes 1 later step that is forbidden as a consequence.")
+	} else if m.Consequences > 1 {
+		fmt.Fprintf(&b, " This includes %d later steps that are forbidden as a consequence.", m.Consequences)
 	}
 	if m.Explanation != "" {
 		b.WriteString(" " + termtext.Visible(m.Explanation))
@@ -169,6 +195,8 @@ func (s *Sender) link(m *Message) string {
 		set("ns", m.Namespace)
 	}
 	switch {
+	case m.Kind == digest.Lost && m.Namespace != "":
+		path = []string{"instances", m.Instance}
 	case m.Spec == "":
 	case m.Transition != nil:
 		path = []string{"specifications", m.Spec, "deviation"}
@@ -195,7 +223,7 @@ func (s *Sender) link(m *Message) string {
 func command(m *Message) string {
 	line := "spex deviations"
 	switch {
-	case m.Kind == digest.Timeout:
+	case m.Kind == digest.Timeout, m.Kind == digest.Lost:
 		line = "spex instance get " + word(m.Instance)
 	case m.Spec != "":
 		line += " --spec " + word(m.Spec)
