@@ -1,0 +1,126 @@
+package inproc
+
+import (
+	"flag"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/shard"
+)
+
+var (
+	oracleSeed  = flag.Int("oracle.seed", 1, "the first seed of the TestOracle tests; a failure has its seed in the name of the specification")
+	oracleSeeds = flag.Int("oracle.seeds", 0, "how many seeds each TestOracle test tries; 0 means a few")
+)
+
+func seedsOr(few int) (seeds []int) {
+	if *oracleSeeds > 0 {
+		few = *oracleSeeds
+	}
+	for i := range few {
+		seeds = append(seeds, *oracleSeed+i)
+	}
+	return seeds
+}
+
+var (
+	lookupEvents = []string{
+		"specified", "unreported internal step", "internal step in place", "not seen before the seal",
+		"wrong initial state", "unknown action", "wrong action", "wrong target", "misspelled target", "unknown source", "consequence",
+		"not enabled after its cause", "several faults in a run", "never sent", "sent twice", "held", "cause never came", "refused", "lost",
+		"accepted", "accepted at another time", "acceptance carried over", "acceptance expired", "restored version", "instance of another version",
+	}
+	learnedEvents = []string{"learned: ok", "learned: new", "learned: unclear", "learned: forbidden", "learned: accepted", "learned: unknown action"}
+)
+
+// wantEvents fails if the default seeds leave out a kind of event.
+func wantEvents(t *testing.T, occurred map[string]int, kinds []string) {
+	t.Helper()
+	t.Log(occurred)
+	for _, kind := range kinds {
+		if occurred[kind] == 0 && *oracleSeed == 1 && *oracleSeeds == 0 {
+			t.Errorf("no seed has the event %q", kind)
+		}
+	}
+}
+
+// TestOracleInProcess: with "model: specification", each step gets the conformance that the oracle expects, on every surface.
+func TestOracleInProcess(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		occurred := map[string]int{}
+		for seeds := range slices.Chunk(seedsOr(40), 10) {
+			runPart(t, "in memory", func(p testing.TB) {
+				f := inProcess(t, "")
+				defer f.m.Close()
+				for _, l := range runTrials(p, f, seeds, 4, occurred, func(int) {}) {
+					l.checkSurfaces()
+				}
+			})
+		}
+		wantEvents(t, occurred, append([]string{"unreachable combination"}, lookupEvents...)) // too rare for the seeds of a cluster
+	})
+}
+
+func TestOracleOfLearnedModels(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		occurred := map[string]int{}
+		for _, seed := range seedsOr(20) {
+			runPart(t, "in memory", func(p testing.TB) {
+				f := inProcess(t, "")
+				defer f.m.Close()
+				for _, l := range runTwins(p, f, seed, occurred) {
+					l.checkSurfaces()
+				}
+			})
+		}
+		wantEvents(t, occurred, learnedEvents)
+	})
+}
+
+// clockedCluster starts a cluster with the clock of a fixture, and connects the fixture to it.
+func clockedCluster(t *testing.T, f *fixture, opts Options, configure func(int, *server.Config)) *Cluster {
+	opts.Replicas = opts.Nodes
+	opts.Configure = func(node int, cfg *server.Config) {
+		cfg.Hooks.Now = f.clock
+		cfg.Hooks.Group = func(g *shard.Config) { g.Now = f.clock }
+		configure(node, cfg)
+	}
+	c := Start(t, opts)
+	f.m = c.Client()
+	return c
+}
+
+// TestOracleOnACluster checks both kinds of models on three nodes. Leaders are killed while steps are held.
+func TestOracleOnACluster(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var hook receiver
+		f, occurred := newFixture(), map[string]int{}
+		c := clockedCluster(t, f, Options{Nodes: 3, Shards: 2}, hook.configure)
+		time.Sleep(5 * time.Second) // the sender of notifications begins with what happens from now on
+		ledgers := runTrials(t, f, seedsOr(6), 4, occurred, func(round int) {
+			if round == 1 || round == 2 {
+				node := c.Leader(0, uint32(round-1)) // of the catalog, then of a shard
+				c.Kill(node)
+				c.Relaunch(node)
+				c.AwaitReady(node)
+			}
+		})
+		for _, seed := range seedsOr(1) {
+			ledgers = append(ledgers, runTwins(t, f, seed, occurred)...)
+		}
+		// Messages are spread over time.
+		for told := -1; told < len(hook.received()); {
+			told = len(hook.received())
+			f.advance(time.Minute)
+			time.Sleep(5 * time.Second)
+		}
+		for _, l := range ledgers {
+			l.checkSurfaces()
+			l.checkNotifications(hook.received())
+		}
+		awaitAgreement(t, c, 0)
+		wantEvents(t, occurred, lookupEvents)
+	})
+}
