@@ -120,6 +120,7 @@ func lateInit(ctx context.Context, b asyncBackend, ic initCall, unknown error) (
 			return &spexv1.StepResponse{
 				Namespace: req.Namespace, Id: req.Id, Seq: 1, Action: s.GetAction(), State: s.GetState(), Verdict: s.GetVerdict(),
 				Judgement: s.GetJudgement(), RunViolation: s.GetRunViolation(), Spec: req.Spec, Duplicate: true,
+				Conformance: s.GetConformance(), Explanation: s.GetExplanation(), Allowed: s.GetAllowed(),
 			}, nil
 		}
 		break

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/conformance/fill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -116,6 +117,7 @@ func (c *Client) sendBatch(ctx context.Context, ep *endpoint, b *batch) (bool, e
 	if len(resp.GetResults()) != len(b.open) {
 		return true, fmt.Errorf("client: the server returned %d results for %d steps", len(resp.GetResults()), len(b.open))
 	}
+	fill.Message(resp)
 	return true, b.outcome(resp.GetResults())
 }
 

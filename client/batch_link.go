@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/conformance/fill"
 	"github.com/spexio/spex/internal/frames"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -94,5 +95,6 @@ func batchResults(answer frames.Frame, err error) ([]*spexv1.TransitionResult, e
 	}
 	resp := &spexv1.TransitionBatchResponse{}
 	err = proto.Unmarshal(answer.Message, resp)
+	fill.Message(resp)
 	return resp.GetResults(), err
 }

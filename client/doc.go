@@ -18,6 +18,7 @@
 // answers.
 //
 // A step that deviates is not a failed call. The cluster stores it, and the StepResponse has
-// its verdict. Only when the error policy of the specification rejects the verdict does the
-// call return a *DeviationError together with the response.
+// its conformance, such as ConformanceForbidden, and an explanation. Only when the error policy
+// of the specification rejects the step does the call return a *DeviationError together with the
+// response.
 package client

@@ -8,7 +8,9 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/conformance/fill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -69,7 +71,7 @@ var (
 	// DEVIATION_STILL_EQUIVALENT.
 	ErrDeviationStillEquivalent = errors.New("client: the model does not have the step; with it, the model would still be equivalent to the specification")
 	// ErrDeviationNotEquivalent is matched by a DeviationError with the verdict
-	// DEVIATION_NOT_EQUIVALENT, or for a step at which Spex found a run violation.
+	// DEVIATION_NOT_EQUIVALENT, for every forbidden step, and for a step at which Spex found a run violation.
 	ErrDeviationNotEquivalent = errors.New("client: the model does not have the step; with it, the model would not be equivalent to the specification")
 	// ErrTransitionTimeout is matched by a DeviationError whose judgement has the reason TRANSITION_TIMEOUT.
 	ErrTransitionTimeout = errors.New("client: transition timeout")
@@ -207,22 +209,28 @@ type DeviationError struct {
 	Response *spexv1.StepResponse
 }
 
-// Error returns the verdict, the step and the explanation.
+// Error returns the conformance, the step and the explanation.
 func (e *DeviationError) Error() string {
-	r := e.Response
-	what := strings.ToLower(strings.TrimPrefix(r.GetVerdict().String(), "VERDICT_"))
+	r := withConformance(e.Response)
+	what := r.GetConformance()
 	if e.Is(ErrTransitionTimeout) {
 		what = "transition timeout"
 	}
 	s := fmt.Sprintf("spex: %s: instance %q, seq %d: %s --[%s]-> %s",
 		what, r.GetId(), r.GetSeq(), r.GetFromState(), r.GetAction(), r.GetState())
-	if why := r.GetJudgement().GetExplanation(); why != "" {
+	if why := r.GetExplanation(); why != "" {
 		s += ": " + why
 	}
-	if noticed(r) {
-		s += " (the run of the instance proves: " + r.GetRunViolation().GetExplanation() + ")"
-	}
 	return s
+}
+
+// withConformance returns r, or a completed copy of a response that a program has built without a conformance.
+func withConformance(r *spexv1.StepResponse) *spexv1.StepResponse {
+	if r.GetConformance() == "" {
+		r = proto.CloneOf(r)
+		fill.Message(r)
+	}
+	return r
 }
 
 // noticed reports whether Spex found a run violation at this step: the steps of the instance
@@ -231,14 +239,15 @@ func noticed(r *spexv1.StepResponse) bool {
 	return r.GetRunViolation() != nil && r.GetRunViolation().GetFoundSeq() == r.GetSeq()
 }
 
-// Is reports whether target is the sentinel of the verdict. A step at which Spex found a run
-// violation also matches ErrDeviationNotEquivalent.
+// Is reports whether target is the sentinel of the verdict. A forbidden step, and one at which
+// Spex found a run violation, also matches ErrDeviationNotEquivalent.
 func (e *DeviationError) Is(target error) bool {
 	switch target {
 	case ErrDeviationStillEquivalent:
 		return e.Response.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
 	case ErrDeviationNotEquivalent:
-		return e.Response.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || noticed(e.Response)
+		return e.Response.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || noticed(e.Response) ||
+			e.Response.GetConformance() == ConformanceForbidden
 	case ErrTransitionTimeout:
 		return e.Response.GetJudgement().GetReason() == reasonTransitionTimeout
 	default:
@@ -295,14 +304,13 @@ func rejection(r *spexv1.StepResponse) error {
 	return nil
 }
 
-// deviates reports whether a stored step deviates from the model, or proves that
-// the run of its instance violates the specification.
+// deviates reports whether a step is stored and judged, and is not ok.
 func deviates(r *spexv1.StepResponse) bool {
-	switch r.GetVerdict() {
-	case typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
+	switch withConformance(r).GetConformance() {
+	case ConformanceNew, ConformanceUnclear, ConformanceForbidden:
 		return true
 	}
-	return noticed(r)
+	return false
 }
 
 // fromDetail builds an Error from a detail, which may be nil.

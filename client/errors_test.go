@@ -100,7 +100,9 @@ func TestErrorTexts(t *testing.T) {
 		{fromDetail(&typesv1.ErrorDetail{Reason: typesv1.Reason_REASON_NO_LEADER, Message: "shard 3 has no leader"}), "spex: NO_LEADER: shard 3 has no leader"},
 		{fromRPC(status.Error(codes.PermissionDenied, "no")), "spex: no"},
 		{fromRPC(context.DeadlineExceeded), "spex: context deadline exceeded"},
-		{rejection(step), `spex: deviation_not_equivalent: instance "order-1", seq 3: new --[pay]-> paid: no such action`},
+		{rejection(step), `spex: forbidden: instance "order-1", seq 3: new --[pay]-> paid: no such action`},
+		{rejection(&spexv1.StepResponse{Id: "o", Seq: 2, FromState: "a", Action: "go", State: "b", Rejected: true, Judgement: step.Judgement, Conformance: ConformanceUnclear, Explanation: "why"}),
+			`spex: unclear: instance "o", seq 2: a --[go]-> b: why`},
 		{&PartialError{Failures: []*spexv1.ShardFailure{{Shard: 2, Error: &typesv1.ErrorDetail{Message: "down"}}}}, "spex: the answer is incomplete, 1 shards failed: shard 2: down"},
 	} {
 		if got := tc.err.Error(); got != tc.want {
@@ -142,5 +144,18 @@ func TestOptionErrors(t *testing.T) {
 	a, b := c.opts.NewRequestID(), c.opts.NewRequestID()
 	if len(a) != 36 || a[14] != '7' || a >= b {
 		t.Errorf("request ids %s, %s", a, b)
+	}
+}
+
+// The conformance of the server decides what a Handler sees, whatever the other fields say.
+func TestConformanceDecidesWhatDeviates(t *testing.T) {
+	for c, want := range map[string]bool{ConformanceOK: false, ConformancePending: false, ConformanceNew: true, ConformanceUnclear: true, ConformanceForbidden: true} {
+		r := &spexv1.StepResponse{Conformance: c, Verdict: VerdictOK}
+		if got := (&Event{Response: r}).Deviates(); got != want {
+			t.Errorf("%s: Deviates is %v", c, got)
+		}
+		if got := errors.Is(&DeviationError{Response: r}, ErrDeviationNotEquivalent); got != (c == ConformanceForbidden) {
+			t.Errorf("%s: matching ErrDeviationNotEquivalent is %v", c, got)
+		}
 	}
 }

@@ -41,8 +41,8 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(step.GetSeq(), step.GetState(), step.GetVerdict())
-	// Output: 2 paid VERDICT_OK
+	fmt.Println(step.GetSeq(), step.GetState(), step.GetConformance())
+	// Output: 2 paid ok
 }
 
 // A step that deviates is stored. The error means that the policy of the specification rejects

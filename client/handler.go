@@ -31,8 +31,8 @@ type Event struct {
 	Err error
 }
 
-// Deviates reports whether the step is stored and deviates from the model,
-// accepted or not.
+// Deviates reports whether the step is stored and its conformance is new, unclear or forbidden,
+// whether the policy rejects it or not.
 func (e *Event) Deviates() bool { return deviates(e.Response) }
 
 // Handler is called for every call that failed and for every step that deviates, after the step

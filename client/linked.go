@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/conformance/fill"
 	"github.com/spexio/spex/internal/frames"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -176,6 +177,7 @@ func (l *linkedCall) decode(answer frames.Frame) (*spexv1.StepResponse, error) {
 		resp.Namespace, resp.Id, resp.Action = l.in.namespace, l.in.id, step.Action
 		resp.State = cmp.Or(resp.State, step.ToState)
 	}
+	fill.Message(resp)
 	return resp, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/conformance/fill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -69,6 +70,7 @@ func unaryAttempt[Req, Resp any](req *Req, method func(*endpoint) rpc[Req, Resp]
 		if err != nil {
 			return nil, to.Addr != nil, err
 		}
+		fill.Message(resp)
 		return resp, true, nil
 	}
 }

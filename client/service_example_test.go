@@ -18,7 +18,7 @@ func dialSpex() (*client.Client, error) {
 		// The service hears here of steps that deviate, of timeouts, and of steps that are not stored.
 		Handler: func(_ context.Context, e *client.Event) error {
 			slog.Warn("spex", "operation", e.Operation, "order", e.ID, "action", e.Action, "state", e.State,
-				"verdict", e.Response.GetVerdict(), "why", e.Response.GetJudgement().GetExplanation(), "error", e.Err)
+				"conformance", e.Response.GetConformance(), "why", e.Response.GetExplanation(), "error", e.Err)
 			return e.Err
 		},
 	})

@@ -83,6 +83,7 @@ func (w *timeoutWatch) callHandler(ctx context.Context, r *spexv1.Report) {
 		},
 		Rejected: r.GetRejected(), Spec: r.GetSpec(), SpecVersion: r.GetSpecVersion(), Shard: r.GetShard(),
 	}
+	resp.Explanation = resp.Judgement.Explanation
 	_ = w.handler(ctx, &Event{
 		Operation: "Timeout", Async: true, Spec: r.GetSpec(), ID: r.GetInstance(), State: r.GetState(),
 		Response: resp, Err: rejection(resp),

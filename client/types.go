@@ -1,6 +1,7 @@
 package client
 
 import (
+	"github.com/spexio/spex/internal/conformance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -8,8 +9,8 @@ import (
 // These aliases name the messages in responses and options, so that a program need not import
 // the generated packages.
 type (
-	// StepResponse is the answer about a stored step: its place in the history, its verdict, and
-	// the reason for the verdict.
+	// StepResponse is the answer about a stored step: its place in the history, its conformance, and
+	// the explanation.
 	StepResponse = spexv1.StepResponse
 	// Applied is the answer of ApplyYAML and ApplySpecification.
 	Applied = spexv1.ApplySpecificationResponse
@@ -33,7 +34,24 @@ type (
 	TransitionResult = spexv1.TransitionResult
 )
 
-// Verdict states whether a step fits the model and the specification.
+// The values of the field Conformance, which says whether a step was fine. The field Explanation says why.
+// A Client fills both in for servers of older releases. Conformance is empty if it is not known: for a retry
+// whose verdict is no longer kept, and for an instance that has left its model on an older server.
+const (
+	// ConformanceOK: the specification allows the step, or somebody has accepted it.
+	ConformanceOK = conformance.OK
+	// ConformanceNew: the specification allows the step, and the sealed model did not have it.
+	ConformanceNew = conformance.New
+	// ConformanceForbidden: the specification does not allow the step.
+	ConformanceForbidden = conformance.Forbidden
+	// ConformanceUnclear: a learned model is not enough to tell whether the step is allowed.
+	ConformanceUnclear = conformance.Unclear
+	// ConformancePending: the step is stored, and is held or not judged yet.
+	ConformancePending = conformance.Pending
+)
+
+// Verdict compares the model with a step to the specification. To learn whether the step was fine, read
+// the field Conformance.
 type Verdict = typesv1.Verdict
 
 // The verdicts.
@@ -63,8 +81,7 @@ const (
 	ReportJointDeviation = typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION
 	// ReportTimeout: an instance stayed in its state for too long.
 	ReportTimeout = typesv1.ReportKind_REPORT_KIND_TIMEOUT
-	// ReportLostStep: Spex dropped a held step, which waited for the steps that it follows from.
-	// The instance of the step did not begin in time or no longer exists, or its model is full.
+	// ReportLostStep: a held step could not be applied. The explanation of the report says why.
 	ReportLostStep = typesv1.ReportKind_REPORT_KIND_LOST_STEP
 	// ReportInitialised: an instance began.
 	ReportInitialised = typesv1.ReportKind_REPORT_KIND_INITIALISED

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/internal/conformance/fill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -247,6 +248,7 @@ func (w *watcher) connect(ctx context.Context, ep *endpoint) (answered bool, err
 			return answered, errSilent
 		}
 		answered = true
+		fill.Message(resp)
 		w.countFailures(resp)
 		if !w.deliver(ep.address, resp) {
 			return true, nil

@@ -51,8 +51,14 @@ type Instance struct {
 	Awaiting uint32
 	// Held is the number of steps that wait for the steps that they follow from.
 	Held int
-	// Terminal is set when the model has a transition to the state, and none that begins there.
+	// Terminal is set when neither the specification nor the model continues from the state.
 	Terminal bool
+	// Conformance is the worst one of the steps: "ok", "new", "pending", "unclear" or "forbidden".
+	Conformance string
+	// TimedOut is set from a timeout until the next step.
+	TimedOut bool
+	// Lost is the number of held steps that could not be applied.
+	Lost int
 }
 
 // variable is a name that expressions can use.
@@ -76,6 +82,9 @@ var variables = []variable{
 	{"created", cel.TimestampType, func(i *Instance) ref.Val { return types.Timestamp{Time: i.Created} }},
 	{"updated", cel.TimestampType, func(i *Instance) ref.Val { return types.Timestamp{Time: i.Updated} }},
 	{"age", cel.DurationType, func(i *Instance) ref.Val { return types.Duration{Duration: i.Age} }},
+	{"conformance", cel.StringType, func(i *Instance) ref.Val { return types.String(i.Conformance) }},
+	{"timed_out", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.TimedOut) }},
+	{"lost", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Lost) }},
 	{"off_model", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.OffModel) }},
 	{"awaiting", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Awaiting) }},
 	{"held", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Held) }},

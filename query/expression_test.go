@@ -17,7 +17,7 @@ func sample() *Instance {
 		ID: "order-17", Spec: "order", SpecVersion: 2, State: "pending", Seq: 3,
 		Meta:    map[string]string{"customer": "acme", "amount": "120"},
 		Created: time.Date(2026, 1, 1, 10, 0, 0, 0, time.UTC), Updated: time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC),
-		Age: 90 * time.Minute, Awaiting: 1,
+		Age: 90 * time.Minute, Awaiting: 1, Conformance: "forbidden", TimedOut: true, Lost: 2,
 	}
 }
 
@@ -31,6 +31,7 @@ func TestExpressions(t *testing.T) {
 		{`state == "pending" && age > duration("1h")`, true, ""},
 		{`state == "pending" && age > duration("2h")`, false, ""},
 		{`true`, true, ""},
+		{`conformance == "forbidden" && timed_out && lost == 2`, true, ""},
 		{`!off_model && !terminal && awaiting == 1`, true, ""},
 		{`id.startsWith("order-") && spec == "order" && spec_version == 2`, true, ""},
 		{`seq >= 3 && seq < 4`, true, ""},

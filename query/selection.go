@@ -192,6 +192,7 @@ func (s *Selection) matches(c fsm.Candidate, now time.Time, page *Page) (ok bool
 	ok, cost, err = s.Where.Match(&Instance{
 		ID: c.Key.ID, Spec: c.Spec.Name, SpecVersion: c.Spec.Version, State: c.State, Seq: c.Seq, Meta: c.Meta,
 		Created: c.CreatedAt, Updated: c.UpdatedAt, Age: age, OffModel: c.OffModel, Awaiting: c.Awaiting, Held: len(c.Held), Terminal: c.Terminal,
+		Conformance: c.Conformance, TimedOut: c.TimedOut, Lost: len(c.Lost),
 	})
 	switch {
 	case errors.Is(err, ErrCost):

@@ -49,7 +49,8 @@ func TestChecked(t *testing.T) {
 	}{
 		{"a part", "the specification allows all that the tests did, 2 transitions\n  the tests have shown 1 of 2 transitions of the specification; missing:\n    shipped --[lose]-> lost\n", "ship", [][2]string{{"ship", "shipped"}}, 0},
 		{"all", "equivalent, 3 transitions\n", "lose", [][2]string{{"ship", "shipped"}, {"lose", "lost"}}, 0},
-		{"forbidden", "NOT EQUIVALENT", "lose", [][2]string{{"lose", "lost"}}, 1},
+		{"forbidden", "FORBIDDEN: new --[lose]-> lost", "lose", [][2]string{{"lose", "lost"}}, 1},
+		{"a wrong state with the same future", `to "lost", not to "found"`, "-> lost", [][2]string{{"ship", "shipped"}, {"lose", "found"}}, 2},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var out bytes.Buffer

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spexio/spex/internal/atomicfile"
 	"github.com/spexio/spex/model"
-	"github.com/spexio/spex/spec"
 )
 
 const (
@@ -80,17 +79,17 @@ func (c *config) store(s seen, own []model.Transition, v verdict) (verdict, erro
 	if err := c.removeSeen(s.spec.Name); err != nil || c.part == "" {
 		return v, err
 	}
-	return c.unite(s.spec)
+	return c.unite(s)
 }
 
 // unite writes the union of all parts as the model. Another package may do so at the same time.
 // Each package therefore reads the parts again after its write, and repeats the write if they
 // have changed. The last write then has all parts, and no package waits for another. unite does
 // not write a model that fails the run.
-func (c *config) unite(s *spec.Specification) (verdict, error) {
-	target := filepath.Join(c.dir, s.Name+".spex")
+func (c *config) unite(s seen) (verdict, error) {
+	target := filepath.Join(c.dir, s.spec.Name+".spex")
 	for {
-		before, err := c.parts(s.Name, "")
+		before, err := c.parts(s.spec.Name, "")
 		if err != nil {
 			return verdict{}, err
 		}
@@ -99,7 +98,7 @@ func (c *config) unite(s *spec.Specification) (verdict, error) {
 			return v, err
 		}
 		if !v.fails || c.report {
-			err = write(target, s.Name, before)
+			err = write(target, s.spec.Name, before)
 		} else {
 			v.text += fmt.Sprintf("  This package's part alone is fine, and %s stays as it is. Run the tests of all packages; if this stays, remove %s and run them again.\n",
 				target, filepath.Join(c.dir, partsDir))
@@ -107,7 +106,7 @@ func (c *config) unite(s *spec.Specification) (verdict, error) {
 		if err != nil {
 			return v, err
 		}
-		after, err := c.parts(s.Name, "")
+		after, err := c.parts(s.spec.Name, "")
 		if err != nil || slices.Equal(before, after) {
 			return v, err
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/lookup"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"
@@ -22,6 +23,8 @@ import (
 type seen struct {
 	spec        *spec.Specification
 	transitions []model.Transition
+	// forbidden has the explanations of those that the manager has found forbidden.
+	forbidden map[model.Transition]string
 }
 
 // gather reads from the manager the steps that the tests took. The result several has the
@@ -46,11 +49,11 @@ func gather(ctx context.Context, m client.Manager) (all []seen, several map[stri
 		if err != nil {
 			return nil, nil, err
 		}
-		transitions, err := happened(ctx, m, s)
+		steps, err := happened(ctx, m, s)
 		if err != nil {
 			return nil, nil, err
 		}
-		all = append(all, seen{s, transitions})
+		all = append(all, steps)
 	}
 	return all, several, nil
 }
@@ -58,14 +61,16 @@ func gather(ctx context.Context, m client.Manager) (all []seen, several map[stri
 // happened returns the steps that the tests took. The model alone does not show them if it began as
 // its specification: it then also has steps that no test took, and lacks the steps that the
 // specification forbids.
-func happened(ctx context.Context, m client.Manager, s *spec.Specification) ([]model.Transition, error) {
+func happened(ctx context.Context, m client.Manager, s *spec.Specification) (seen, error) {
 	resp, err := m.ReadModel(ctx, &spexv1.GetModelRequest{Spec: s.Name})
 	if err != nil {
-		return nil, err
+		return seen{}, err
 	}
-	var all []model.Transition
-	add := func(t *client.Transition) {
-		all = append(all, model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()})
+	all := seen{spec: s, forbidden: map[model.Transition]string{}}
+	add := func(t *client.Transition) model.Transition {
+		step := model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
+		all.transitions = append(all.transitions, step)
+		return step
 	}
 	for i, t := range resp.GetTransitions() {
 		if !checked(s) || resp.GetActivity()[i].GetCount() > 0 {
@@ -77,12 +82,18 @@ func happened(ctx context.Context, m client.Manager, s *spec.Specification) ([]m
 	}
 	deviations, err := m.Deviations(ctx, s.Name, 0)
 	if err != nil {
-		return nil, err
+		return seen{}, err
 	}
 	for _, d := range deviations.GetDeviations() {
-		add(d.GetTransition())
+		if step := add(d.GetTransition()); d.GetConformance() == client.ConformanceForbidden {
+			all.forbidden[step] = d.GetExplanation()
+		}
+		for _, t := range d.GetConsequences().GetExamples() {
+			add(t)
+		}
 	}
-	return model.Union(all, nil), nil
+	all.transitions = model.Union(all.transitions, nil)
+	return all, nil
 }
 
 // checked reports whether the model of a specification begins as the specification, so that the
@@ -139,14 +150,14 @@ func (c *config) compareModels(ctx context.Context, m client.Manager) (code int,
 		if err != nil {
 			return 1, err
 		}
-		if verdicts[i], err = c.judge(s.spec, model.Union(own[i], others)); err != nil {
+		if verdicts[i], err = c.judge(s, model.Union(own[i], others)); err != nil {
 			return 1, err
 		}
 		if !verdicts[i].fails || c.report {
 			continue
 		}
 		code = 1
-		adds, err := c.adds(s.spec, own[i], verdicts[i])
+		adds, err := c.adds(s, own[i], verdicts[i])
 		if err != nil {
 			return 1, err
 		}
@@ -187,7 +198,7 @@ func (c *config) own(s seen) ([]model.Transition, error) {
 // fault is in another part. If the run did not write the part of this package then, packages whose
 // steps have changed together could block each other: each would fail because of the old part of
 // another one, and none would ever write its new part.
-func (c *config) adds(s *spec.Specification, own []model.Transition, v verdict) (bool, error) {
+func (c *config) adds(s seen, own []model.Transition, v verdict) (bool, error) {
 	if c.part == "" {
 		return c.merge && v.gap, nil
 	}
@@ -205,8 +216,31 @@ type verdict struct {
 	gap   bool   // whether the model only lacks steps
 }
 
-// judge compares a model with its specification.
-func (c *config) judge(s *spec.Specification, transitions []model.Transition) (verdict, error) {
+// judge checks a model, which may also have the steps of other runs.
+func (c *config) judge(s seen, transitions []model.Transition) (verdict, error) {
+	if !checked(s.spec) {
+		return c.compare(s.spec, transitions)
+	}
+	// Equivalence is not enough: it ignores the names of states.
+	var text strings.Builder
+	table := lookup.New(s.spec.Proto())
+	for _, t := range transitions {
+		why, forbidden := s.forbidden[t]
+		if _, reason := table.Find(t); reason != "" && !forbidden {
+			why, forbidden = table.Explain(t, reason), true
+		}
+		if forbidden {
+			fmt.Fprintf(&text, "spextest: %s: FORBIDDEN: %s\n  %s\n", s.spec.Name, t, why)
+		}
+	}
+	if text.Len() > 0 {
+		return verdict{text: text.String(), fails: true}, nil
+	}
+	return c.compare(s.spec, transitions)
+}
+
+// compare compares a model with its specification. If that is checked, it allows all the transitions.
+func (c *config) compare(s *spec.Specification, transitions []model.Transition) (verdict, error) {
 	var text strings.Builder
 	checker := model.NewChecker(s, transitions)
 	equivalent, _ := checker.Equivalent()
@@ -225,7 +259,7 @@ func (c *config) judge(s *spec.Specification, transitions []model.Transition) (v
 	}
 	gap := r.Grade == explain.CoverageGap
 	switch {
-	case gap && checked(s):
+	case !equivalent && checked(s):
 		fmt.Fprintf(&text, "spextest: %s: the specification allows all that the tests did, %d transitions\n", s.Name, len(transitions))
 	case equivalent:
 		fmt.Fprintf(&text, "spextest: %s: equivalent, %d transitions\n", s.Name, len(transitions))
@@ -235,7 +269,7 @@ func (c *config) judge(s *spec.Specification, transitions []model.Transition) (v
 	details(&text, r)
 	// Missing steps do not fail the run in two cases. With Shared, another package may take them.
 	// If the manager has checked the steps one by one, the tests need not take every allowed step.
-	return verdict{text: text.String(), fails: !equivalent && !(gap && (c.part != "" || checked(s))), gap: gap}, nil
+	return verdict{text: text.String(), fails: !equivalent && !checked(s) && !(gap && c.part != ""), gap: gap}, nil
 }
 
 // details prints a trace that the specification does not have, and the transitions that no test

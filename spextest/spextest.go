@@ -10,7 +10,8 @@
 // policy accepts the step. The report states how model and specification differ, and which
 // transitions of the specification no test has taken.
 //
-// If a specification does not have the line `model: specification`, the program may have more
+// With the line `model: specification`, a step to another state than the one that the specification
+// names is forbidden too. If a specification does not have that line, the program may have more
 // states than the specification. The run then also fails when the tests have not shown everything
 // that the specification allows, since the model is not equivalent to it.
 //

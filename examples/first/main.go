@@ -46,7 +46,7 @@ func main() {
 		var forbidden *client.DeviationError
 		switch {
 		case errors.As(err, &forbidden):
-			fmt.Println(step.action+":", forbidden.Response.GetJudgement().GetExplanation())
+			fmt.Println(step.action+":", forbidden.Response.GetExplanation())
 		case err != nil:
 			log.Fatal(err)
 		default:

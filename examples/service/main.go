@@ -52,7 +52,7 @@ func dial(dir string) (*client.Client, error) {
 
 // handle receives forbidden steps, and steps that Spex refused to store.
 func handle(_ context.Context, e *client.Event) error {
-	if why := e.Response.GetJudgement().GetExplanation(); why != "" && e.Err != nil {
+	if why := e.Response.GetExplanation(); why != "" && e.Err != nil {
 		fmt.Printf("%s: %s\n", e.Action, why)
 	} else if e.Err != nil {
 		fmt.Printf("%s: %v\n", e.Operation, e.Err)

@@ -6,6 +6,7 @@ import (
 	"cmp"
 
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -66,6 +67,10 @@ type judgement interface {
 func outcome(v typesv1.Verdict, allowed bool, j judgement, run *typesv1.RunViolation, joint *typesv1.JointJudgement) (string, string, bool) {
 	// Older servers set allowed for any step from a state that the model does not reach.
 	f := conformance.Facts{Verdict: v, Reason: j.GetReason(), Grade: j.GetGrade(), Specified: allowed && j.GetReason() != model.ReasonUnreachableSource}
+	if f.Reason == model.ReasonBaselineNotEquivalent && !allowed && !onlyGaps(j) {
+		// A server without the field allowed gives this reason without looking at the step: it says as little as that one.
+		f.Reason = model.ReasonUnreachableSource
+	}
 	alone := conformance.Of(f)
 	f.Proven = run != nil || joint.GetJoint()
 	c, why := conformance.Of(f), j.GetExplanation()
@@ -78,6 +83,12 @@ func outcome(v typesv1.Verdict, allowed bool, j judgement, run *typesv1.RunViola
 		why = cmp.Or(run.GetExplanation(), joint.GetExplanation())
 	}
 	return c, why, c == conformance.New
+}
+
+// onlyGaps reports whether a judgement shows that the model reaches the step, and does nothing forbidden with it.
+func onlyGaps(j judgement) bool {
+	whole, ok := j.(*typesv1.Judgement)
+	return ok && whole.GetGrade() == string(explain.CoverageGap) && whole.GetRule() != string(model.RuleE0)
 }
 
 func response(m *spexv1.StepResponse) {

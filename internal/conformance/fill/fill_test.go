@@ -23,6 +23,8 @@ func TestResponsesOfOlderServers(t *testing.T) {
 		verdict   typesv1.Verdict
 		allowed   bool
 		reason    string
+		grade     string
+		rule      model.Rule
 		run       *typesv1.RunViolation
 		seq       uint64
 		want, why string
@@ -32,6 +34,9 @@ func TestResponsesOfOlderServers(t *testing.T) {
 		"the step at which that was found": {verdict: ok, run: proved, seq: 4, want: "forbidden", why: "run"},
 		"a later step":                     {verdict: ok, run: proved, seq: 5, want: "ok"},
 		"the model has gaps":               {verdict: not, allowed: true, reason: model.ReasonBaselineNotEquivalent, want: "new", why: "judged"},
+		"before allowed: gaps only":        {verdict: not, reason: model.ReasonBaselineNotEquivalent, grade: "COVERAGE_GAP", rule: model.RuleF, want: "new", why: "judged"},
+		"before allowed: not reached":      {verdict: not, reason: model.ReasonBaselineNotEquivalent, grade: "COVERAGE_GAP", rule: model.RuleE0, want: "unclear", why: "judged"},
+		"before allowed: a bug before":     {verdict: not, reason: model.ReasonBaselineNotEquivalent, grade: "EXTRA_BEHAVIOUR", rule: model.RuleF, want: "unclear", why: "judged"},
 		"equivalent with it":               {verdict: still, reason: model.ReasonAllowed, want: "new", why: "judged"},
 		"allowed alone, not in its run":    {verdict: still, allowed: true, reason: model.ReasonAllowed, run: proved, seq: 3, want: "forbidden", why: "run"},
 		"the model does not reach it":      {verdict: still, allowed: true, reason: model.ReasonUnreachableSource, want: "unclear", why: "judged"},
@@ -42,7 +47,7 @@ func TestResponsesOfOlderServers(t *testing.T) {
 	} {
 		r := &spexv1.StepResponse{Verdict: tc.verdict, Allowed: tc.allowed, RunViolation: tc.run, Seq: tc.seq}
 		if tc.reason != "" {
-			r.Judgement = &typesv1.Judgement{Verdict: tc.verdict, Reason: tc.reason, Explanation: "judged"}
+			r.Judgement = &typesv1.Judgement{Verdict: tc.verdict, Reason: tc.reason, Grade: tc.grade, Rule: string(tc.rule), Explanation: "judged"}
 		}
 		Message(&spexv1.TransitionBatchResponse{Results: []*spexv1.TransitionResult{{}, {Outcome: &spexv1.TransitionResult_Response{Response: r}}}})
 		if r.Conformance != tc.want || r.Explanation != tc.why || r.Allowed != (tc.want == "new") {
