@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/lts/draw"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -71,7 +71,7 @@ func Of(ctx context.Context, req *spexv1.GetGraphRequest, model *spexv1.GetModel
 // moves returns all transitions of a model, and the deviations from it. The order does not depend on the counts.
 func moves(model *spexv1.GetModelResponse, deviations []*spexv1.DeviationInfo) []*move {
 	var out []*move
-	known := map[[3]string]bool{}
+	known := map[[3]string]*move{}
 	for i, t := range model.GetTransitions() {
 		m := &move{from: t.GetFrom(), action: t.GetAction(), to: t.GetTo(), mark: spexv1.GraphMark_GRAPH_MARK_NEVER}
 		if i < len(model.GetActivity()) {
@@ -80,38 +80,29 @@ func moves(model *spexv1.GetModelResponse, deviations []*spexv1.DeviationInfo) [
 		if m.count > 0 || len(model.GetActivity()) == 0 {
 			m.mark = spexv1.GraphMark_GRAPH_MARK_UNSPECIFIED
 		}
-		known[[3]string{m.from, m.action, m.to}] = true
+		known[[3]string{m.from, m.action, m.to}] = m
 		out = append(out, m)
 	}
 	regular := len(out)
 	for _, d := range deviations {
 		t := d.GetTransition()
-		if known[[3]string{t.GetFrom(), t.GetAction(), t.GetTo()}] || d.GetSpecVersion() != model.GetInfo().GetSpecVersion() {
+		if d.GetSpecVersion() != model.GetInfo().GetSpecVersion() {
 			continue
 		}
-		m := &move{from: t.GetFrom(), action: t.GetAction(), to: t.GetTo(), count: d.GetCount(), mark: spexv1.GraphMark_GRAPH_MARK_UNKNOWN}
-		if forbidden(d) {
+		key := [3]string{t.GetFrom(), t.GetAction(), t.GetTo()}
+		m := known[key]
+		if m == nil {
+			m = &move{from: t.GetFrom(), action: t.GetAction(), to: t.GetTo(), count: d.GetCount(), mark: spexv1.GraphMark_GRAPH_MARK_UNKNOWN}
+			out, known[key] = append(out, m), m
+		}
+		if d.GetConformance() == conformance.Forbidden { // also if a learning model has taken the step
 			m.mark = spexv1.GraphMark_GRAPH_MARK_VIOLATES
 		}
-		out = append(out, m)
 	}
 	slices.SortFunc(out[regular:], func(a, b *move) int {
 		return slices.Compare([]string{a.from, a.action, a.to}, []string{b.from, b.action, b.to})
 	})
 	return out
-}
-
-// forbidden reports whether a deviation violates the specification, and not only the model.
-func forbidden(d *spexv1.DeviationInfo) bool {
-	switch {
-	case d.GetJoint().GetJoint(), d.GetRunViolation() != nil:
-		return true
-	case d.GetAllowed(), d.GetReason() == model.ReasonUnreachableSource, d.GetReason() == model.ReasonBaselineNotEquivalent:
-		return false // the verdict is about the whole model
-	case d.GetReason() == model.ReasonActionNotEnabled:
-		return true // also if only a part of the specification forbids it, and the model stays equivalent
-	}
-	return d.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 }
 
 // connect adds the states and lines to the answer, and returns the states.

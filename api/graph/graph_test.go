@@ -11,8 +11,6 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-const violates = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-
 // shop returns a model with a busy way, rare ones and one that nobody took, and a deviation from a rare state.
 func shop(rare int) (*spexv1.GetModelResponse, []*spexv1.DeviationInfo) {
 	m := &spexv1.GetModelResponse{Info: &spexv1.ModelInfo{Spec: "shop", SpecVersion: 2, Version: 5}}
@@ -28,8 +26,8 @@ func shop(rare int) (*spexv1.GetModelResponse, []*spexv1.DeviationInfo) {
 		add("paid", fmt.Sprint("look ", i), fmt.Sprint("rare ", i), 1)
 	}
 	return m, []*spexv1.DeviationInfo{
-		{SpecVersion: 2, Transition: &typesv1.Transition{From: "rare 3", Action: "ship", To: "lost"}, Verdict: violates, Count: 2},
-		{SpecVersion: 1, Transition: &typesv1.Transition{From: "old", Action: "ship", To: "lost"}, Verdict: violates, Count: 2},
+		{SpecVersion: 2, Transition: &typesv1.Transition{From: "rare 3", Action: "ship", To: "lost"}, Conformance: "forbidden", Count: 2},
+		{SpecVersion: 1, Transition: &typesv1.Transition{From: "old", Action: "ship", To: "lost"}, Conformance: "forbidden", Count: 2},
 	}
 }
 
@@ -104,10 +102,10 @@ func TestLargeGraphsAreRefused(t *testing.T) {
 
 func TestWay(t *testing.T) {
 	model, deviations := Way(&spexv1.GetHistoryResponse{Instance: &spexv1.Instance{Spec: "shop", SpecVersion: 2}, Steps: []*spexv1.Step{ // the newest first
-		{FromState: "paid", Action: "look", State: "paid", Verdict: typesv1.Verdict_VERDICT_OK},
-		{FromState: "paid", Action: "look", State: "paid", Verdict: typesv1.Verdict_VERDICT_OK},
-		{FromState: "cart", Action: "steal", State: "paid", Verdict: violates},
-		{Action: "__initialisation__", State: "cart", Verdict: typesv1.Verdict_VERDICT_OK},
+		{FromState: "paid", Action: "look", State: "paid", Conformance: "ok"},
+		{FromState: "paid", Action: "look", State: "paid", Conformance: "ok"},
+		{FromState: "cart", Action: "steal", State: "paid", Conformance: "forbidden"},
+		{Action: "__initialisation__", State: "cart", Conformance: "ok"},
 	}})
 	g, _, err := Of(t.Context(), &spexv1.GetGraphRequest{}, model, deviations)
 	if want := ">__initialisation__>cart, paid>look>paid, cart>steal>paid VIOLATES"; err != nil || text(g) != want || g.Lines[1].Actions[0].Count != 2 {
@@ -115,27 +113,22 @@ func TestWay(t *testing.T) {
 	}
 }
 
-// TestMarks: a verdict about the whole model does not make a step forbidden that the specification allows, or of which
-// the model cannot tell.
+// The conformance alone marks a deviation, even one that a learning model has taken.
 func TestMarks(t *testing.T) {
+	step := &typesv1.Transition{From: "a", Action: "go", To: "b"}
 	for _, test := range []struct {
-		name string
-		d    *spexv1.DeviationInfo
-		want string
+		conformance, want string
+		model             []*typesv1.Transition
 	}{
-		{"forbidden", &spexv1.DeviationInfo{Verdict: violates, Reason: "ACTION_NOT_ENABLED"}, "VIOLATES"},
-		{"a part forbids it", &spexv1.DeviationInfo{Verdict: typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, Reason: "ACTION_NOT_ENABLED"}, "VIOLATES"},
-		{"allowed", &spexv1.DeviationInfo{Verdict: violates, Reason: "ALLOWED", Allowed: true}, "UNKNOWN"},
-		{"the model was not equivalent before", &spexv1.DeviationInfo{Verdict: violates, Reason: "BASELINE_NOT_EQUIVALENT"}, "UNKNOWN"},
-		{"nothing leads there", &spexv1.DeviationInfo{Verdict: typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, Reason: "UNREACHABLE_SOURCE"}, "UNKNOWN"},
-		{"together with others", &spexv1.DeviationInfo{Verdict: typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, Allowed: true, Joint: &typesv1.JointJudgement{Joint: true}}, "VIOLATES"},
+		{"forbidden", "VIOLATES", nil},
+		{"forbidden", "VIOLATES", []*typesv1.Transition{step}},
+		{"new", "UNKNOWN", nil},
+		{"unclear", "UNKNOWN", nil},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			test.d.Transition = &typesv1.Transition{From: "a", Action: "go", To: "b"}
-			g, _, err := Of(t.Context(), &spexv1.GetGraphRequest{}, &spexv1.GetModelResponse{}, []*spexv1.DeviationInfo{test.d})
-			if want := "a>go>b " + test.want; err != nil || text(g) != want {
-				t.Errorf("got %q, %v, want %q", text(g), err, want)
-			}
-		})
+		d := &spexv1.DeviationInfo{Transition: step, Conformance: test.conformance, Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT}
+		g, _, err := Of(t.Context(), &spexv1.GetGraphRequest{}, &spexv1.GetModelResponse{Transitions: test.model}, []*spexv1.DeviationInfo{d})
+		if want := "a>go>b " + test.want; err != nil || text(g) != want {
+			t.Errorf("%s: got %q, %v, want %q", test.conformance, text(g), err, want)
+		}
 	}
 }

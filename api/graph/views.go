@@ -5,6 +5,7 @@ import (
 	"container/heap"
 	"slices"
 
+	"github.com/spexio/spex/internal/conformance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -130,22 +131,20 @@ func Way(history *spexv1.GetHistoryResponse) (*spexv1.GetModelResponse, []*spexv
 	version := history.GetInstance().GetSpecVersion()
 	model := &spexv1.GetModelResponse{Info: &spexv1.ModelInfo{Spec: history.GetInstance().GetSpec(), SpecVersion: version}}
 	var deviations []*spexv1.DeviationInfo
-	type key struct {
-		from, action, to string
-		verdict          typesv1.Verdict
-	}
+	type key struct{ from, action, to, conformance string }
 	counts := map[key]*uint64{}
 	for _, step := range slices.Backward(history.GetSteps()) {
-		k := key{step.GetFromState(), step.GetAction(), step.GetState(), step.GetVerdict()}
+		k := key{step.GetFromState(), step.GetAction(), step.GetState(), step.GetConformance()}
 		if n := counts[k]; n != nil {
 			*n++
 			continue
 		}
 		t := &typesv1.Transition{From: k.from, Action: k.action, To: k.to}
-		switch k.verdict {
-		case typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT:
+		switch k.conformance {
+		case conformance.Forbidden, conformance.Unclear, conformance.New:
 			d := &spexv1.DeviationInfo{
-				SpecVersion: version, Transition: t, Verdict: k.verdict, Reason: step.GetJudgement().GetReason(), Allowed: step.GetAllowed(), RunViolation: step.GetRunViolation(), Count: 1,
+				SpecVersion: version, Transition: t, Conformance: k.conformance, Count: 1,
+				Verdict: step.GetVerdict(), Reason: step.GetJudgement().GetReason(), Allowed: step.GetAllowed(), RunViolation: step.GetRunViolation(),
 			}
 			deviations, counts[k] = append(deviations, d), &d.Count
 		default:

@@ -4,7 +4,7 @@ import { h, name, update } from './dom.js';
 import { api, settings, transition } from './api.js';
 import { clock } from './format.js';
 import { Live } from './live.js';
-import { deviationLink, instanceLink, kindOf, link, mark, sentence, step } from './parts.js';
+import { deviationLink, instanceLink, link, mark, sentence, step, styleOf } from './parts.js';
 import * as overview from './pages/overview.js';
 import * as specifications from './pages/specifications.js';
 import * as specification from './pages/specification.js';
@@ -127,7 +127,7 @@ function again(mine) {
 }
 
 const live = new Live(list => {
-  for (const r of list) if (r.kind === 'REPORT_KIND_DEVIATION' && r.transition) notice(r);
+  for (const r of list) if (r.conformance && !r.also_deviation && !r.origin?.deviates) notice(r);
   dirty = true;
 }, state => {
   if (state === 'waiting') dirty = urgent = true; // perhaps the server is lost: ask it
@@ -144,10 +144,12 @@ setInterval(() => {
 setInterval(() => { if (!document.hidden && live.wanted && Date.now() - loadedAt > pause) dirty = true; }, 1000);
 
 const noticed = new Set();
-let closing = 0;
+let closing = 0, noticedAt = 0;
 async function notice(r) {
   const key = JSON.stringify([r.spec, r.transition]);
-  if (noticed.has(key)) return;
+  if (noticed.has(key) || Date.now() - noticedAt < 2000) return; // a flood of new names must not become one of requests
+  noticedAt = Date.now();
+  if (noticed.size >= 1000) noticed.clear();
   noticed.add(key);
   const known = await api.deviations({ spec: r.spec, spec_version: r.spec_version, ...transition('transition', r.transition), limit: 1 }).then(found => found.deviations[0], () => null);
   if (!known || Number(known.count) > 3 || Date.now() - Date.parse(known.first_time) > 60000) return;
@@ -156,7 +158,7 @@ async function notice(r) {
   box.hidden = false;
   clearTimeout(closing);
   closing = setTimeout(close, 30000);
-  box.replaceChildren(mark(kindOf(known), `New in ${r.spec}: `), step(r.transition), ' ',
+  box.replaceChildren(mark(styleOf(known), `New in ${r.spec}: `), step(r.transition), ' ',
     h('a', { href: deviationLink(known), onclick: close }, 'Look'), h('button.plain', { type: 'button', 'aria-label': 'Close', onclick: close }, '✕'));
 }
 

@@ -3,7 +3,7 @@
 import { h, svg, name, visible } from './dom.js';
 import { settings } from './api.js';
 import { actionName, signs } from './graph.js';
-import { ago, clock, number } from './format.js';
+import { ago, clock, count, number } from './format.js';
 
 // link returns an address of the console. Empty values are left out.
 export function link(path, query = {}) {
@@ -20,32 +20,23 @@ export const deviationLink = d => link(['specifications', d.spec, 'deviation'], 
   version: d.spec_version, from: d.transition.from, action: d.transition.action, to: d.transition.to,
 });
 
-// kindOf says whether the specification allows a step or a deviation, as the commands do. A verdict is about the whole
-// model, which may be too small to tell.
-export function kindOf(s) {
-  const reason = s.reason || s.judgement?.reason;
-  if (s.joint?.joint || s.run_violation) return 'violates';
-  if (s.verdict === 'VERDICT_PENDING') return 'pending';
-  if (!s.verdict.startsWith('VERDICT_DEVIATION')) return '';
-  if (reason === 'UNREACHABLE_SOURCE') return 'unknown';
-  if (s.allowed) return 'new';
-  if (reason === 'ACTION_NOT_ENABLED') return 'violates'; // a part may forbid it although the model stays equivalent
-  return s.verdict === 'VERDICT_DEVIATION_NOT_EQUIVALENT' && reason !== 'BASELINE_NOT_EQUIVALENT' ? 'violates' : 'unknown';
-}
+// styleOf returns the class that shows the conformance of a step, a deviation or an instance. What is ok has none.
+const styles = { forbidden: 'violates', unclear: 'unknown', new: 'new', pending: 'pending' };
+export const styleOf = s => styles[s.conformance] || '';
 // worst returns the kind that a page about some deviations has as a whole.
-export const worst = list => !list.length ? '' : list.some(d => kindOf(d) === 'violates') ? 'violates' : 'unknown';
-export const words = { violates: 'forbidden', unknown: 'unclear', new: 'new', pending: 'no verdict yet' };
+export const worst = list => !list.length ? '' : list.some(d => d.conformance === 'forbidden') ? 'violates' : 'unknown';
+const words = { violates: 'forbidden', unknown: 'unclear', new: 'new', pending: 'pending' };
 export const meanings = {
   violates: 'The specification does not allow this', unknown: 'The model is not enough to tell whether this is allowed', new: 'The specification allows this; it was seen for the first time',
   pending: 'Spex has not judged this step yet',
 };
 
-// why explains a deviation. It leaves out the step, which stands beside it.
-export function why(d, t = d.transition) {
-  const text = d.joint?.joint ? d.joint.explanation : d.run_violation?.explanation || d.explanation || d.judgement?.explanation || '';
-  const begin = `Action "${t.action}" from state "${t.from}" to "${t.to}" is not allowed: `;
-  return text.startsWith(begin) ? text[begin.length].toUpperCase() + text.slice(begin.length + 1) : text;
-}
+// overflowed says how many steps are in no listed deviation.
+export const overflowed = list => list.map(o => h('p.violates.overflow', null, name(o.spec), ` version ${o.spec_version} has more kinds of deviations than Spex lists. Not listed: ${count(o.steps, 'step')}, `,
+  `${number(o.forbidden_steps)} forbidden and ${number(o.unclear_steps)} unclear, the last one `, ago(o.last_stored_time), '. Do the names of states or actions carry data, such as an id?'));
+
+// consequences shows the forbidden steps that a deviation led to.
+export const consequences = ({ consequences: c }, most = Infinity) => [`↳ then ${count(c.count, 'forbidden step')}, such as `, c.examples.slice(0, most).map((t, i) => [i ? '; ' : null, step(t)])];
 
 // mark says with a sign, a word and a colour what is wrong with a step.
 export const mark = (kind, text = words[kind]) => h(`span.mark.${kind}`, { title: meanings[kind] }, h('span', { 'aria-hidden': 'true' }, `${signs[kind] || '…'} `), text);

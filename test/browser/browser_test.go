@@ -163,20 +163,22 @@ func TestConsole(t *testing.T) {
 	}
 
 	do("overview", chromedp.Navigate(address), chromedp.WaitVisible("tr .mark.violates"))
-	see("h1", `4 deviations to review`)
-	see(".headline p", `3 forbidden and 1 unclear`)
+	see("h1", `3 deviations to review`)
+	see(".headline p", `3 forbidden, the last`)
+	see("main table", `then \d+ forbidden steps?, such as in_review`)
 	see(".aside b", "Cluster healthy")
 	picture("overview")
 
 	do("specification", chromedp.Click("h2 a"), chromedp.WaitVisible(".canvas svg .count.violates"))
 	see("h1", `order\s+version 1`)
-	see(".headline p", `4 deviations to review`) // each page counts the same
+	see(".headline p", `3 deviations to review`) // each page counts the same
 	see("ul.steps", `ship`)
 	picture("specification")
 
 	// The mouse alone leads to the reason, an instance, and the decision.
 	do("deviation", chromedp.Click(`//ul[@class="steps"]//a[contains(., "pending") and contains(., "ship")]`), chromedp.WaitVisible(".decision"), chromedp.WaitVisible("aside td a.main"))
-	see(".explanation", `allows only cancel and pay`)
+	see(".explanation", `allows only "cancel" and "pay"`)
+	see(".allowed", `cancel, pay`)
 	picture("deviation")
 	do("a reason is wanted", chromedp.Click(`//button[contains(., "reject")]`))
 	do("reject", chromedp.SendKeys("[name=reason]", "The shop <b>ships</b> too early"), chromedp.SendKeys("[name=owner]", "shop team"),
@@ -198,7 +200,7 @@ func TestConsole(t *testing.T) {
 	picture("cluster")
 
 	do("keys", chromedp.KeyEvent("g"), chromedp.KeyEvent("o"), chromedp.WaitVisible("details summary"))
-	see("h1", `3 deviations to review`)
+	see("h1", `2 deviations to review`)
 	see("details summary", `1 deviation reviewed and rejected`)
 
 	do("find", chromedp.SendKeys("#query", "order-\r"), chromedp.WaitVisible("table a.main"))

@@ -4,7 +4,7 @@ import { h, name } from '../dom.js';
 import { api, mayDecide, transition } from '../api.js';
 import { ago, count, moment, number } from '../format.js';
 import { actionName, graph } from '../graph.js';
-import { bars, change, command, empty, facts, firstOf, going, headline, instanceLink, kindOf, lastOf, late, mark, meanings, quoted, sentence, specLink, step, table, why } from '../parts.js';
+import { bars, change, command, consequences, empty, facts, firstOf, going, headline, instanceLink, lastOf, late, mark, meanings, quoted, sentence, specLink, step, styleOf, table } from '../parts.js';
 
 export const title = ({ query }) => query.from ? `${actionName(query.action)} in ${query.from}` : actionName(query.action);
 const same = (a, b) => a.from === b.from && a.action === b.action && a.to === b.to;
@@ -90,16 +90,16 @@ export function view({ t, d, caller, may, changes, failures, version }, { path }
     return h('div', null, crumbs, headline('', step(t), failures?.length ? 'Not all shards answer: it is not known whether an instance deviates in this way.' : 'No step is known to deviate in this way. Perhaps it was accepted into the model.'),
       changes.length ? h('section', null, h('h2', null, 'Who changed what'), h('ul.changes', null, changes.slice(0, 10).map(c => change(c, false)))) : null, command(`spex model history ${quoted(spec)}`));
   }
-  const kind = kindOf(d), began = Date.parse(d.first_time);
+  const kind = styleOf(d), began = Date.parse(d.first_time);
   const before = changes.filter(c => Date.parse(c.time) <= began + 1000).slice(0, 3), after = changes.filter(c => Date.parse(c.time) > began + 1000).slice(0, 3);
   const instances = [...new Map([...d.occurrences].reverse().map(o => [o.instance, o])).values()].reverse();
   return h('div', null, crumbs,
     headline(kind, step(t), [mark(kind, meanings[kind]),
       going(d) ? '. It is still going on.' : Number(d.count) > 1 ? ['. The last time was ', ago(lastOf(d)), '.'] : ['. It happened once, ', ago(lastOf(d)), '.']]),
     h('div.split', null, h('div', null,
-      // What is allowed instead says the same as the sentence for these reasons, in fewer words and in full.
-      h('p.explanation', null, d.allowed_actions.length && ['ACTION_NOT_ENABLED', 'ACTION_NOT_IN_SPEC'].includes(d.reason)
-        ? ['In “', name(t.from), '” the specification allows only ', d.allowed_actions.map((a, i) => [i ? i === d.allowed_actions.length - 1 ? ' and ' : ', ' : null, h('b', null, name(actionName(a)))]), '.'] : name(why(d))),
+      h('p.explanation', null, name(d.explanation)),
+      d.allowed_actions.length ? h('p.allowed', null, 'Allowed in “', name(t.from), '”: ', d.allowed_actions.map((a, i) => [i ? ', ' : null, h('b', null, name(actionName(a)))])) : null,
+      d.consequences ? h('p.consequences', null, consequences(d)) : null,
       d.rejection ? h('p', null, h('b', null, name(d.rejection.owner)), ' rejected it ', ago(d.rejection.time), ': ', h('q', null, name(d.rejection.reason)), may ? ' You can still accept it.' : null) : null,
       facts([['Times', number(d.count)], ['Since', [moment(firstOf(d)), ' ', h('a', { href: instanceLink(d.first_instance) }, 'first instance')]],
         ['Last', [ago(lastOf(d)), ' ', h('a', { href: instanceLink(d.last_instance) }, 'last instance')]]]),
@@ -110,7 +110,7 @@ export function view({ t, d, caller, may, changes, failures, version }, { path }
       h('h2', null, 'Around it'), graph(spec, { spec_version: version, ...transition('around', t) }, [{ ...t, count: Number(d.count), mark: kind }], { here: t.from })),
     h('aside', null, may ? decision(spec, version, d, caller) : h('p.quiet', null, 'Your token may read, and not decide whether this step is right.'),
       h('h2', null, 'Instances', h('small', null, 'the newest first')),
-      instances.length ? table([['Instance'], [late(d) ? 'Arrived' : 'When'], ['Step', 'number']], instances.slice(0, listed).map(o => ({ key: o.instance, cells: [h('a.main', { href: instanceLink(o.instance, o.seq) }, name(o.instance)), ago(o.time), o.seq] })))
+      instances.length ? table([['Instance'], ['When'], ['Step', 'number']], instances.slice(0, listed).map(o => ({ key: o.instance, cells: [h('a.main', { href: instanceLink(o.instance, o.seq) }, name(o.instance)), ago(o.event_time || o.time), o.seq] })))
         : empty('', 'The cluster no longer keeps its reports. The last one was ', h('a', { href: instanceLink(d.last_instance) }, name(d.last_instance)), '.'),
       instances.length > listed || instances.length && d.occurrences.length < Number(d.count) ? h('p.quiet', null, 'Older ones are left out.') : null)),
     command(`spex model deviation ${quoted(spec)} ${quoted(`${t.from} --[${t.action}]-> ${t.to}`)}`));

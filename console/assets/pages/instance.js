@@ -4,7 +4,7 @@ import { h, name } from '../dom.js';
 import { api } from '../api.js';
 import { ago, clock, count, date, duration, moment } from '../format.js';
 import { actionName, graph } from '../graph.js';
-import { command, deviationLink, facts, headline, instanceLink, kindOf, link, mark, quoted, specLink, why } from '../parts.js';
+import { command, deviationLink, facts, headline, instanceLink, link, mark, quoted, specLink, styleOf } from '../parts.js';
 
 export const title = ({ path }) => path[1];
 const page = 300;
@@ -17,33 +17,35 @@ export async function load({ path, query }, signal) {
 const timeOf = s => Date.parse(s.event_time || s.time);
 
 function line(spec, version, s, before, longest, here) {
-  const kind = kindOf(s), t = timeOf(s), wait = before ? t - timeOf(before) : 0;
-  const transition = { from: s.from_state, action: s.action, to: s.state };
+  const kind = styleOf(s), t = timeOf(s), wait = before ? t - timeOf(before) : 0;
+  const consequence = s.origin?.deviates;
+  const transition = consequence ? s.origin.transition : { from: s.from_state, action: s.action, to: s.state };
   return h(`li${kind ? '.' + kind : ''}${here ? '.here' : ''}`, { id: `step-${s.seq}`, 'data-key': s.seq },
     h('span.seq', null, s.seq), h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
     h('div', null, h('b', null, name(actionName(s.action))), s.action === s.state ? null : [' → ', name(s.state)],
-      kind ? h(`div.why.${kind}`, null, mark(kind), why(s, transition) ? [': ', name(why(s, transition))] : null,
-        kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, 'Review')]) : null));
+      kind ? h(`div.why.${kind}`, null, mark(kind), s.explanation ? [': ', name(s.explanation)] : null,
+        kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
+      s.timed_out ? h('div.why.unknown.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null));
 }
 
-export function view({ instance: i, steps, held, first_kept_seq: first, next_page_token: older }, { path, query }) {
-  const odd = steps.find(s => !['', 'pending'].includes(kindOf(s)));
+export function view({ instance: i, steps, held, lost, first_kept_seq: first, next_page_token: older }, { path, query }) {
+  const odd = steps.find(s => s.conformance === i.conformance);
   const longest = Math.max(1, ...steps.map((s, n) => n ? timeOf(s) - timeOf(steps[n - 1]) : 0));
   const way = [...Map.groupBy(steps, s => JSON.stringify([s.from_state, s.action, s.state])).values()].map(list => ({
-    from: list[0].from_state, action: list[0].action, to: list[0].state, count: list.length, mark: kindOf(list[0]).replace('pending', ''),
+    from: list[0].from_state, action: list[0].action, to: list[0].state, count: list.length, mark: styleOf(list[0]).replace('pending', ''),
   }));
-  const violation = i.run_violation;
   const at = seq => h('a', { href: instanceLink(i.id, seq) }, `step ${seq}`);
   return h('div', null,
     h('p.crumbs', null, h('a', { href: link(['instances']) }, 'Instances'), ' / ', i.spec ? h('a', { href: specLink(i.spec, i.spec_version) }, name(i.spec)) : null),
-    headline(violation ? 'violates' : odd ? kindOf(odd) : '', name(i.id), [
-      violation ? ['Violates its specification since ', at(violation.seq), '. '] : odd ? ['Left its model at ', at(odd.seq), '. '] : i.off_model ? 'Left its model at a step that is no longer kept. ' : 'Each step is one that its model knows. ',
+    headline(styleOf(i), name(i.id), [
+      styleOf(i) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.conformance === 'ok' ? 'Each step of its history is ok. ' : null,
       'It is in ', h('b', null, name(i.state || 'no state yet')), ', last step ', ago(steps.length ? new Date(timeOf(steps.at(-1))).toISOString() : i.updated_at), '.']),
-    violation && !steps.some(s => s.seq === violation.seq) ? h('p.explanation', null, name(violation.explanation)) : null,
+    !odd && i.run_violation ? h('p.explanation', null, name(i.run_violation.explanation)) : null,
     facts([['Began', moment(steps[0]?.seq === '1' ? timeOf(steps[0]) : i.created_at)], ['Took', duration(steps.length ? timeOf(steps.at(-1)) - timeOf(steps[0]) : 0)], ['Steps', i.seq], i.deadline && ['Next step due', moment(i.deadline)],
       ...Object.entries(i.meta).slice(0, 12).map(([k, v]) => [name(k), name(v)])]),
     held?.length ? h('p', null, `${count(held.length, 'step')} waits for others that have not arrived: `, held.slice(0, 5).map(s => name(s.action)).flatMap((x, n) => n ? [', ', x] : [x])) : null,
+    lost.map(s => h('p.why.loss', null, h('b', null, 'Lost step'), ` of ${moment(timeOf(s))}: `, name(s.explanation))),
     h('div.split', null, h('div', null,
       Number(first) > 1 ? h('p.quiet', null, `Steps before ${first} are no longer kept.`) : null,
       older ? h('p', null, h('a', { href: link(['instances', path[1]], { ...query, to: 1000 }) }, 'Show older steps')) : null,

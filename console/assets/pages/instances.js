@@ -2,8 +2,8 @@
 
 import { h, name } from '../dom.js';
 import { api } from '../api.js';
-import { ago, moment } from '../format.js';
-import { command, empty, headline, instanceLink, link, quoted, specLink, table } from '../parts.js';
+import { ago, count, moment } from '../format.js';
+import { command, empty, headline, instanceLink, link, mark, quoted, specLink, styleOf, table } from '../parts.js';
 
 export const title = 'Instances';
 const page = 50;
@@ -37,8 +37,8 @@ export function view({ instances, specs, failures, next_page_token: next }, { qu
     h('form.expression', { onsubmit: e => { e.preventDefault(); location.hash = link(['instances'], { ...query, to: '', after: '', where: expression.value }).slice(1); } }, expression, h('button', null, 'Filter')),
     failures?.length ? h('p.violates', null, `${failures.length} shards do not answer: their instances are missing here.`) : null,
     instances.length ? table([['Instance'], ['State'], ['Specification', 'wide'], ['Steps', 'number'], ['Began', 'wide'], ['Last step']], instances.map(i => ({
-      key: i.id, class: i.off_model ? 'odd' : '',
-      cells: [[h('a.main', { href: instanceLink(i.id) }, name(i.id)), i.run_violation ? h('small.violates', null, '✕ violates its specification') : i.off_model ? h('small.unknown', null, '◇ left the model') : null],
+      key: i.id, class: styleOf(i) || i.lost ? 'odd' : '',
+      cells: [[h('a.main', { href: instanceLink(i.id) }, name(i.id)), styleOf(i) ? h('small', null, mark(styleOf(i))) : null, i.lost ? h('small.violates', null, count(i.lost, 'lost step')) : null],
         i.state ? name(i.state) : h('i', null, 'waits to begin'), i.spec ? h('a', { href: specLink(i.spec) }, name(i.spec)) : '', i.seq, moment(i.created_at), ago(i.updated_at)],
     }))) : paged && (next || query.after) ? h('p', null, 'None on this page.') : flags || query.after ? empty('No instance matches', 'Remove a filter, or ', h('a', { href: link(['instances']) }, 'show all'), '.')
       : empty('No instance yet', h('code', null, `spex instance init ${specs.length ? quoted(specs[0].name) : 'order'} order-1`), ' begins one.'),

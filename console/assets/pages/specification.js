@@ -5,7 +5,7 @@ import { api } from '../api.js';
 import { count, number } from '../format.js';
 import { graph, keyOf, legend } from '../graph.js';
 import { many, moves } from '../charts.js';
-import { change, command, deviationLink, headline, kindOf, link, mark, quoted, step, worst } from '../parts.js';
+import { change, command, deviationLink, headline, link, mark, overflowed, quoted, step, styleOf, worst } from '../parts.js';
 import { modeOf } from './overview.js';
 
 export const title = ({ path }) => path[1];
@@ -17,7 +17,7 @@ export async function load({ path, query }, signal) {
     api.changes({ subject: path[1], limit: 20 }, signal).catch(() => ({ changes: [] })),
   ]);
   const own = deviations.deviations.filter(d => d.spec_version === model.info.spec_version);
-  return { model, deviations: own, more: deviations.truncated, others: deviations.deviations.length - own.length, changes: changes.changes };
+  return { model, deviations: own, more: deviations.truncated, overflow: deviations.overflow, others: deviations.deviations.length - own.length, changes: changes.changes };
 }
 
 const item = (href, content, n, sign = null) => h('li', { 'data-key': href + content.textContent }, sign, href ? h('a', { href }, content) : content, h('span', null, n));
@@ -33,7 +33,7 @@ const sentence = {
   deviations: g => `The deviations, how instances get there, and what follows most often: ${g.shown} of ${g.total} kinds of steps. Double-click a place to enlarge it.`,
 };
 
-export function view({ model, deviations, more, others, changes }, { path, query }) {
+export function view({ model, deviations, more, overflow, others, changes }, { path, query }) {
   const spec = path[1], { info } = model;
   const all = moves(model, deviations);
   const views = all.length > many;
@@ -50,12 +50,15 @@ export function view({ model, deviations, more, others, changes }, { path, query
       [open ? `${count(more ? info.deviations : open, 'deviation')} to review. ` : 'Nothing to review. ', `Its model is ${modeOf(info)}${grade}. `,
         `${number((model.coverage?.total ?? 0) - unseen.length)} of ${number(model.coverage?.total ?? 0)} steps of the specification have happened.`]),
     model.failures?.length ? h('p.violates', null, `${count(model.failures.length, 'shard')} did not answer: their steps are missing in these numbers.`) : null,
+    overflowed(overflow),
+    model.warnings.length ? h('details.warnings', { 'data-key': 'warnings', open: model.warnings.length <= 3 }, h('summary', null, `${count(model.warnings.length, 'warning')} about its model`),
+      model.warnings.map(text => h('p.why.unknown', null, name(text)))) : null,
     h('div.split', null,
       h('div', null, views ? h('div.choice', null, choice('main', 'Main routes'), choice('deviations', 'Deviations'), choice('all', 'Everything')) : null,
         mode === 'deviations' && !deviations.length ? h('p.quiet', null, 'Nothing deviates.')
           : graph(spec, fields, all, { tall: true, said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(), said),
       h('aside', null,
-        listed('Deviates', deviations.map(d => item(deviationLink(d), h('span', null, step(d.transition), d.rejection ? h('small', null, ' rejected') : null), number(d.count), mark(kindOf(d), ''))), true, more ? Math.max(info.deviations, deviations.length) : deviations.length),
+        listed('Deviates', deviations.map(d => item(deviationLink(d), h('span', null, step(d.transition), d.rejection ? h('small', null, ' rejected') : null), number(d.count), mark(styleOf(d), ''))), true, more ? Math.max(info.deviations, deviations.length) : deviations.length),
         listed('Never happened', unseen.map(t => item('', step(t), '')), false),
         listed('Happened', all.filter(m => !m.mark).sort((a, b) => b.count - a.count).map(m => item('', step(m), number(m.count))), !deviations.length),
         h('details', { 'data-key': 'changes' }, h('summary', null, 'Who changed what'), changes.length ? h('ul.changes', null, changes.map(c => change(c, false))) : h('p.quiet', null, 'Nothing yet.')),

@@ -1,0 +1,54 @@
+package browser
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+)
+
+// The pages show what the server says: consequences under their origin, lost steps, past timeouts, event times,
+// warnings, and the overflow of deviations.
+func TestConformance(t *testing.T) {
+	ctx, complaints := openBrowser(t)
+	n, do := startCluster(t, 1)[0], actor(t, ctx)
+	shows := func(page string, texts ...string) {
+		t.Helper()
+		do(page, chromedp.Navigate("about:blank"), chromedp.Navigate(n.console+page))
+		for _, text := range texts {
+			do(text, chromedp.WaitVisible(fmt.Sprintf(`//main[contains(., %q)]`, text)))
+		}
+		complaints.check(t)
+	}
+	n.send(t, "namespaces/default/specifications", []byte(`{"name": "order", "model": "specification", "transition_timeout": "1s", "cause_timeout": "1s",
+		"transitions": [{"from": "cart", "action": "pay", "to": "paid"}, {"from": "cart", "action": "pay", "to": "declined"}, {"from": "paid", "action": "ship", "to": "sent"}]}`))
+	n.begin(t, "order", "o-1")
+	const steps = "namespaces/default/instances/o-1/transitions"
+	n.send(t, steps, map[string]any{"action": "pay", "after": []string{"never"}})
+	shows("#/instances/o-1", "Lost step", "Timed out")
+	n.send(t, steps, map[string]any{"action": "pay", "to_state": "payd", "event_time": "2021-06-15T12:00:00Z"})
+	n.step(t, "o-1", "ship", "sent")
+	shows("#/instances/o-1", "forbidden at step 2", "Review step 2", "Timed out")
+	shows("#/instances", "forbidden", "1 lost step")
+	shows("#/", "1 deviation to review", "then 1 forbidden step", "Jun 2021")
+	shows("#/specifications/order/deviation?version=1&from=cart&action=pay&to=payd", "payd → ship → sent")
+
+	n.send(t, "namespaces/default/specifications", []byte(`{"name": "loan", "transitions": [{"from": "open", "action": "grant", "to": "granted"}, {"from": "open", "action": "deny", "to": "denied"}]}`))
+	n.begin(t, "loan", "l-1")
+	n.step(t, "l-1", "deny", "granted")
+	shows("#/specifications/loan", "1 warning about its model")
+
+	shop(t, n, "flood", "cart", "pay", "paid")
+	n.begin(t, "flood", "f-1")
+	for batch := range 21 {
+		var list []any
+		for i := range 500 {
+			list = append(list, map[string]any{"id": "f-1", "action": fmt.Sprint("pay-", batch, "-", i), "to_state": "cart", "expected_seq": 2 + 500*batch + i})
+		}
+		n.send(t, "transitions:batch", map[string]any{"transitions": list})
+	}
+	if calls, err := chromedp.Run(ctx, chromedp.Evaluate[int](`performance.getEntriesByType('resource').filter(r => r.name.includes('spec=flood')).length`)); err != nil || calls == 0 || calls > 120 {
+		t.Errorf("the open page made %d requests about the flood, %v", calls, err)
+	}
+	shows("#/", "flood version 1 has more kinds of deviations than Spex lists")
+}
