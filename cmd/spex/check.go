@@ -188,3 +188,11 @@ func sortedKeys[V any](m map[string]V) []string {
 	slices.Sort(keys)
 	return keys
 }
+
+// showWhy joins the stable code of a reason with its sentence.
+func showWhy(reason, explanation string) string {
+	if reason == "" || explanation == "" {
+		return reason + explanation
+	}
+	return reason + ": " + explanation
+}

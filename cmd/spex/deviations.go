@@ -7,109 +7,168 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/lts/explain"
+	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/shard"
 )
 
 // maxDeviations is the largest number of deviations in one answer of the server.
 const maxDeviations = 10_000
 
+// deviationsFlags are the flags of spex deviations.
+type deviationsFlags struct {
+	spec             string
+	limit            int
+	fail, unreviewed bool
+	since            time.Duration
+}
+
 func newDeviationsCommand(a *cli.App) *cobra.Command {
-	var specName string
-	var limit int
-	var fail, unreviewed bool
-	var since time.Duration
+	var f deviationsFlags
 	cmd := &cobra.Command{
 		Use:   "deviations",
 		Short: "List the steps that the specification forbids, or that are new",
-		Long: `List the distinct steps that instances took and that their model did not know. For
-each step the list has how often it was taken, the first and the last instance that
-took it, and why it is listed.
+		Long: `List the distinct steps whose conformance is not ok. For each step the list has how
+often it was taken, the first and the last instance that took it, by event time, and why
+it is listed. Forbidden steps that are consequences of one are shown under it.
 
   forbidden  the specification does not allow the step
   unclear    the model is not enough to tell whether the step is allowed
   new        the specification allows the step, and it was seen for the first time
 
-'spex instance list --where off_model' lists the instances that took such steps.
+To list the instances: spex instance list --where 'conformance == "forbidden"'
 
 The list shows the version of the specification if a step is about an older one: an
 instance keeps the version that it began with.
 
 'spex model accept' adds a step to the model, which removes it from this list. 'spex
-model reject' adds a note, which the list then shows.`,
+model reject' adds a note, which the list then shows.
+
+--fail-on-deviation fails for forbidden and unclear steps, unless a review has rejected
+them and they have not happened since. That includes steps that the cluster has only
+counted, because there were too many distinct ones; a warning has their number.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if limit < 1 || limit > maxDeviations {
+			if f.limit < 1 || f.limit > maxDeviations {
 				return cli.Usagef("--limit must be from 1 to %d", maxDeviations)
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
-				read := limit
-				if fail {
-					read = maxDeviations // --fail-on-deviation must not miss the rare steps beyond --limit
-				}
-				resp, err := c.Deviations(cmd.Context(), specName, read)
-				if err != nil {
-					return err
-				}
-				out := cli.MapSlice(resp.GetDeviations(), deviationToJSON)
-				allowByName(cmd.Context(), c, out)
-				if unreviewed {
-					out = slices.DeleteFunc(out, func(d deviationJSON) bool { return d.Rejection != nil })
-				}
-				if since != 0 {
-					out = takenAfter(out, a.Now().Add(-since))
-				}
-				open := slices.DeleteFunc(slices.Clone(out), deviationJSON.settled)
-				more := resp.GetTruncated() || len(out) > limit
-				out = out[:min(limit, len(out))]
-				if len(out) == 0 {
-					warnUnknownSpec(cmd.Context(), a, c, specName)
-				}
-				err = a.Emit(out, func(w io.Writer, p cli.Painter) {
-					drawDeviations(w, p, out, specName == "", len(out) > 0 && older(out, newestVersions(cmd.Context(), c)))
-				})
-				if err != nil {
-					return err
-				}
-				if more {
-					a.Notef("There may be more deviations: raise --limit, which is %d.", limit)
-				}
-				if failures := resp.GetFailures(); len(failures) > 0 {
-					return &client.PartialError{Failures: failures}
-				}
-				if fail {
-					return noneOpen(len(open), resp.GetTruncated())
-				}
-				return nil
+				return listDeviations(cmd.Context(), a, c, f)
 			})
 		},
 	}
-	cmd.Flags().StringVar(&specName, "spec", "", "only deviations of this specification")
-	cmd.Flags().Var((*cli.Duration)(&since), "since", "only steps that the cluster received within this time, for example 24h or 7d; the counts still cover all time")
-	cmd.Flags().IntVar(&limit, "limit", 1000, "read at most this many, the most frequent first; --since and --unreviewed select from these")
-	cmd.Flags().BoolVar(&fail, "fail-on-deviation", false, "exit with status 1 when there is a step that is neither allowed nor rejected by a review")
-	cmd.Flags().BoolVar(&unreviewed, "unreviewed", false, "only deviations without a rejection")
+	cmd.Flags().StringVar(&f.spec, "spec", "", "only deviations of this specification")
+	cmd.Flags().Var((*cli.Duration)(&f.since), "since", "only steps that the cluster received within this time, for example 24h or 7d; the counts still cover all time")
+	cmd.Flags().IntVar(&f.limit, "limit", 1000, "read at most this many, the most frequent first; --since and --unreviewed select from these")
+	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 for forbidden or unclear steps that no later review has rejected")
+	cmd.Flags().BoolVar(&f.unreviewed, "unreviewed", false, "only deviations without a rejection")
 	return cmd
 }
 
+func listDeviations(ctx context.Context, a *cli.App, c *client.Client, f deviationsFlags) error {
+	read := f.limit
+	if f.fail {
+		read = maxDeviations // --fail-on-deviation must not miss the rare steps beyond --limit
+	}
+	resp, err := c.Deviations(ctx, f.spec, read)
+	if err != nil {
+		return err
+	}
+	allowByName(ctx, c, resp.GetDeviations())
+	out, overflow := cli.MapSlice(resp.GetDeviations(), deviationToJSON), resp.GetOverflow()
+	cut := mayBeCut(resp, read)
+	if f.unreviewed {
+		out = slices.DeleteFunc(out, func(d deviationJSON) bool { return d.Rejection != nil })
+	}
+	if f.since != 0 {
+		from := a.Now().Add(-f.since)
+		out = takenAfter(out, from)
+		overflow = slices.DeleteFunc(overflow, func(o *spexv1.DeviationOverflow) bool { return o.GetLastStoredTime().AsTime().Before(from) })
+	}
+	listed := withinLimit(out, f.limit)
+	if len(listed) == 0 {
+		warnUnknownSpec(ctx, a, c, f.spec)
+	}
+	err = a.Emit(listed, func(w io.Writer, p cli.Painter) {
+		if len(listed) > 0 || len(overflow) == 0 {
+			drawDeviations(w, p, listed, f.spec == "", len(listed) > 0 && older(listed, newestVersions(ctx, c)))
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for _, o := range overflow {
+		a.Warnf("%s version %d has too many distinct deviations to list all. Not listed: %s, %d forbidden and %d unclear, the last at %s", o.GetSpec(), o.GetSpecVersion(),
+			cli.Plural(o.GetSteps(), "step"), o.GetForbiddenSteps(), o.GetUnclearSteps(), cli.ShowSecond(o.GetLastStoredTime().AsTime()))
+	}
+	if cut || len(out) > f.limit {
+		a.Notef("There may be more deviations: raise --limit, which is %d.", f.limit)
+	}
+	if failures := resp.GetFailures(); len(failures) > 0 {
+		return &client.PartialError{Failures: failures}
+	}
+	if f.fail {
+		return noneOpen(out, overflow, cut)
+	}
+	return nil
+}
+
+// mayBeCut reports whether the server may have left out deviations that it has. An overflow sets truncated too; then
+// a list is whole if it is below the limit, and below half of the size at which servers cut a response.
+func mayBeCut(resp *spexv1.ListDeviationsResponse, limit int) bool {
+	const surelyWhole = shard.MaxAppendEntries * shard.MaxEntryBytes / 4
+	return resp.GetTruncated() && (len(resp.GetOverflow()) == 0 || len(resp.GetDeviations()) >= limit || proto.Size(resp) >= surelyWhole)
+}
+
+// withinLimit returns up to limit deviations in their order. It leaves out settled ones first, so that the list
+// shows why --fail-on-deviation fails.
+func withinLimit(deviations []deviationJSON, limit int) []deviationJSON {
+	list, spare := []deviationJSON{}, limit-len(unsettled(deviations))
+	for _, d := range deviations {
+		if d.settled() {
+			spare--
+		}
+		if len(list) < limit && (spare >= 0 || !d.settled()) {
+			list = append(list, d)
+		}
+	}
+	return list
+}
+
+func unsettled(deviations []deviationJSON) []deviationJSON {
+	return slices.DeleteFunc(slices.Clone(deviations), deviationJSON.settled)
+}
+
 // noneOpen returns an error if there are open deviations, or if there may be some among those that the
-// server left out of its answer.
-func noneOpen(open int, truncated bool) error {
-	switch {
-	case open > 0:
-		return cli.AnswerNo("%s", cli.Plural(open, "distinct deviation"))
-	case truncated:
-		return cli.AnswerNo("there are more than %d distinct deviations, and the command cannot check all of them: check one specification at a time with --spec", maxDeviations)
+// server left out of its response.
+func noneOpen(deviations []deviationJSON, overflow []*spexv1.DeviationOverflow, cut bool) error {
+	var unlisted uint64
+	for _, o := range overflow {
+		unlisted += o.GetForbiddenSteps() + o.GetUnclearSteps()
+	}
+	switch open := unsettled(deviations); {
+	case slices.ContainsFunc(open, deviationJSON.recurred):
+		return cli.AnswerNo("%s; a step has happened again after its review: once that is fixed, reject it with a new reason, or give --since", cli.Plural(len(open), "distinct deviation"))
+	case len(open) > 0:
+		return cli.AnswerNo("%s", cli.Plural(len(open), "distinct deviation"))
+	case unlisted > 0:
+		return cli.AnswerNo("%s not listed: once the cause is fixed, give --since", cli.Plural(unlisted, "forbidden or unclear step"))
+	case cut:
+		return cli.AnswerNo("there are too many distinct deviations for one response, and the command cannot check all of them: check one specification at a time with --spec")
 	}
 	return nil
 }
 
 // takenAfter returns the deviations whose latest step the cluster received at t or later.
 func takenAfter(deviations []deviationJSON, t time.Time) []deviationJSON {
-	return slices.DeleteFunc(deviations, func(d deviationJSON) bool { return time.Time(d.LastTime).Before(t) })
+	return slices.DeleteFunc(deviations, func(d deviationJSON) bool { return d.LastStoredTime.time().Before(t) })
 }
 
 // older reports whether any deviation is about a version of its specification that is not the newest one.
@@ -119,35 +178,34 @@ func older(deviations []deviationJSON, newest map[string]uint64) bool {
 	return slices.ContainsFunc(deviations, func(d deviationJSON) bool { return d.SpecVersion != newest[d.Spec] })
 }
 
-// allowByName sets Allowed for deviations that the specification allows, if the server has not done so:
-// older servers do not decide this for a model with gaps. Such a step is allowed if the specification
-// has exactly this transition.
-func allowByName(ctx context.Context, c *client.Client, deviations []deviationJSON) {
+// allowByName supplies a fact that the oldest servers leave open for a model with gaps: whether the
+// specification has exactly this transition. No other server calls a deviation with this reason unclear.
+func allowByName(ctx context.Context, c *client.Client, deviations []*spexv1.DeviationInfo) {
 	ctx, cancel := context.WithTimeout(ctx, specLookup)
 	defer cancel()
-	type version struct {
-		spec   string
-		number uint64
-	}
-	known := map[version][]*typesv1.Transition{}
-	for i, d := range deviations {
-		if d.standing() != standingUnclear || d.Grade == nil || *d.Grade != string(explain.CoverageGap) {
+	known := map[modelOf][]*typesv1.Transition{}
+	for _, d := range deviations {
+		if d.Conformance != client.ConformanceUnclear || d.Reason != model.ReasonBaselineNotEquivalent || d.Grade != string(explain.CoverageGap) {
 			continue
 		}
-		v := version{d.Spec, d.SpecVersion}
+		v := modelOf{spec: d.Spec, version: d.SpecVersion}
 		if _, asked := known[v]; !asked {
-			s, _, err := c.GetSpecification(ctx, v.spec, v.number)
-			if known[v] = nil; err == nil {
-				known[v] = s.GetTransitions()
-			}
+			s, _, _ := c.GetSpecification(ctx, v.spec, v.version) // without it the deviation stays unclear
+			known[v] = s.GetTransitions()
 		}
-		deviations[i].Allowed = slices.ContainsFunc(known[v], func(t *typesv1.Transition) bool { return transitionToJSON(t) == d.Transition })
+		if slices.ContainsFunc(known[v], func(t *typesv1.Transition) bool { return transitionToJSON(t) == transitionToJSON(d.Transition) }) {
+			d.Allowed, d.Conformance = true, conformance.Of(conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: true})
+		}
 	}
 }
 
-// settled reports whether a deviation needs no review: a review has rejected it, or the specification
-// allows the step and neither a run violation nor a joint deviation makes it forbidden.
+// settled reports whether a deviation needs no attention: the specification allows it, or a review has
+// rejected it and it has not happened since.
 func (d deviationJSON) settled() bool {
-	s := d.standing()
-	return d.Rejection != nil || d.Allowed && s != standingForbidden && s != standingUnclear
+	return d.Conformance == client.ConformanceNew || d.Rejection != nil && !d.recurred()
+}
+
+// recurred reports whether the cluster has stored a step of the deviation after a review rejected it.
+func (d deviationJSON) recurred() bool {
+	return d.Rejection != nil && d.LastStoredTime.time().After(d.Rejection.Time.time())
 }

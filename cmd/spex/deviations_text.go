@@ -1,22 +1,21 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
-	"time"
+	"slices"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/conformance"
 )
 
-// deviationParts are the parts of the table, each with the sentence above it.
-var deviationParts = []struct {
-	standing standing
-	title    string
-}{
-	{standingForbidden, "the specification does not allow these steps"},
-	{standingUnclear, "the model is not enough to tell whether these steps are allowed"},
-	{standingNew, "the specification allows these steps; they were seen for the first time"},
-	{standingUnknown, "there is no verdict about these steps"},
+// deviationTitles are the sentences above the parts of the table.
+var deviationTitles = map[string]string{
+	client.ConformanceForbidden: "the specification does not allow these steps",
+	client.ConformanceUnclear:   "the model is not enough to tell whether these steps are allowed",
+	client.ConformanceNew:       "the specification allows these steps; they were seen for the first time",
 }
 
 // drawDeviations writes the deviations, forbidden ones before new ones.
@@ -34,32 +33,17 @@ func drawDeviations(w io.Writer, p cli.Painter, deviations []deviationJSON, show
 	}
 	t := cli.NewTable(append(header, "LAST TIME")...)
 	t.Fit = p.Width
-	for _, part := range deviationParts {
-		begun := false
-		for _, d := range deviations {
-			if s := d.standing(); s != part.standing && (s != standingOK || part.standing != standingUnknown) {
-				continue
-			}
-			if !begun {
-				name := cli.Cell{Text: "no verdict", Style: cli.Warn}
-				if part.standing != standingUnknown {
-					name = part.standing.cell("")
-				}
-				t.Section(cli.Sprintf("%s: %s", p.Paint(name.Style, name.Text), part.title))
-				begun = true
-			}
-			d.draw(t, showSpec, showVersion)
+	deviations = slices.SortedStableFunc(slices.Values(deviations), func(a, b deviationJSON) int {
+		return conformance.Severity(b.Conformance) - conformance.Severity(a.Conformance)
+	})
+	for i, d := range deviations {
+		if i == 0 || d.Conformance != deviations[i-1].Conformance {
+			name := conformanceCell(d.Conformance)
+			t.Section(cli.Sprintf("%s: %s", p.Paint(name.Style, name.Text), cmp.Or(deviationTitles[d.Conformance], "other steps")))
 		}
+		d.draw(t, showSpec, showVersion)
 	}
 	t.Write(w, p)
-}
-
-// happened returns when a step happened according to its program, or when the cluster stored it if the program gave no time.
-func happened(event, stored jsonTime) time.Time {
-	if t := time.Time(event); !t.IsZero() {
-		return t
-	}
-	return time.Time(stored)
 }
 
 // draw adds the row of a deviation, with the reason and the instances that took the step below it.
@@ -72,32 +56,27 @@ func (d deviationJSON) draw(t *cli.Table, showSpec, showVersion bool) {
 		row = append(row, d.SpecVersion)
 	}
 	t.Row(append(row, cli.ShowSecond(happened(d.LastEventTime, d.LastTime)))...)
-	switch {
-	case d.RunViolation != nil:
-		t.Note(d.RunViolation.Explanation)
-		if d.RunViolation.WhileLearning {
-			t.Note("the model was learning, and has learned the step")
-		}
-	case d.Explanation != "":
+	if d.Explanation != "" {
 		t.Note(d.Explanation)
-	case d.Reason != "":
-		t.Note(d.Reason)
 	}
-	if text := showGrade(d.Grade, d.standing()); text != "" {
-		t.Note(text)
+	if d.RunViolation != nil && d.RunViolation.WhileLearning {
+		t.Note("the model was learning, and has learned the step")
 	}
-	if j := d.Joint; j != nil && j.Joint {
-		t.Note("together with others: " + j.Explanation)
+	if d.Consequences.Count > 0 {
+		t.Note(d.Consequences.String())
 	}
 	if d.Count > 1 && d.FirstInstance != d.LastInstance {
 		t.Note(fmt.Sprintf("first by %s at %s, last by %s", d.FirstInstance, cli.ShowSecond(happened(d.FirstEventTime, d.FirstTime)), d.LastInstance))
 	} else {
 		t.Note("by " + d.LastInstance)
 	}
-	if stored := time.Time(d.LastTime); stored.Sub(happened(d.LastEventTime, d.LastTime)).Abs() >= time.Minute {
-		t.Note("the cluster received it at " + cli.ShowSecond(stored))
+	if text := showArrival(d.LastEventTime, d.LastTime); text != "" {
+		t.Note(text)
 	}
 	if r := d.Rejection; r != nil {
 		t.Note(fmt.Sprintf("rejected by %s: %s", r.Owner, r.Reason))
+	}
+	if d.recurred() {
+		t.Note("it has happened again since that review, last received at " + cli.ShowSecond(d.LastStoredTime.time()))
 	}
 }

@@ -352,6 +352,9 @@ func (f *fakeCluster) ListDeviations(_ context.Context, req *spexv1.ListDeviatio
 	defer f.mu.Unlock()
 	resp := &spexv1.ListDeviationsResponse{Failures: f.listFailures}
 	for _, s := range f.sortedLocked() {
+		if s.overflow != nil {
+			resp.Overflow, resp.Truncated = append(resp.Overflow, s.overflow), true
+		}
 		for _, d := range slices.Concat(s.earlier, s.deviations) {
 			if req.GetSpec() == "" || req.GetSpec() == s.spec.Name {
 				resp.Deviations = append(resp.Deviations, proto.CloneOf(d))

@@ -75,6 +75,7 @@ type fakeSpec struct {
 	model      []spec.Transition
 	revision   uint64
 	deviations []*spexv1.DeviationInfo
+	overflow   *spexv1.DeviationOverflow
 	// earlier are the deviations from older versions.
 	earlier []*spexv1.DeviationInfo
 	events  []*spexv1.ModelEvent

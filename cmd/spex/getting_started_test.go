@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/server"
 )
 
 // machine matches the text that differs between two starts of a cluster.
@@ -42,22 +43,7 @@ func followPage(t *testing.T, name string, minCommands int) {
 		}
 	}
 	o := &devOptions{nodes: 3, shards: 4, dataDir: "spex-data", httpHost: "127.0.0.1"}
-	nodes, err := startDevNodes(&cli.App{}, o, "127.0.0.1", 0, o.dataDir, slog.New(slog.DiscardHandler))
-	t.Cleanup(func() {
-		if err := closeAll(nodes); err != nil {
-			t.Error(err)
-		}
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range nodes {
-		if err := s.Ready(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	sh := newShell(nil)
-	sh.env["SPEX_ADDR"] = nodes[0].Addr()
+	sh, nodes := devShell(t, o)
 	ran := 0
 	for command, want := range transcripts(string(page)) {
 		ran++
@@ -78,6 +64,27 @@ func followPage(t *testing.T, name string, minCommands int) {
 	if ran < minCommands {
 		t.Errorf("only %d commands were found on the page", ran)
 	}
+}
+
+// devShell starts a cluster like that of spex dev, and returns a shell for it.
+func devShell(t *testing.T, o *devOptions) (*shell, []*server.Server) {
+	nodes, err := startDevNodes(&cli.App{}, o, "127.0.0.1", 0, o.dataDir, slog.New(slog.DiscardHandler))
+	t.Cleanup(func() {
+		if err := closeAll(nodes); err != nil {
+			t.Error(err)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range nodes {
+		if err := s.Ready(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sh := newShell(nil)
+	sh.env["SPEX_ADDR"] = nodes[0].Addr()
+	return sh, nodes
 }
 
 // transcripts returns the commands of a page, each with the output that the page shows.

@@ -11,9 +11,19 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/lts/explain"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
+
+const conformanceHelp = `Spex records every step, and shows its conformance:
+
+  ok         the specification allows the step, or somebody has accepted it
+  new        the specification allows it, and the sealed model did not have it
+  forbidden  the specification does not allow it
+  unclear    a learned model is not enough to tell
+  pending    it is held, or not judged yet
+
+The exit status is 1 when on_error of the specification rejects the step. By default it
+rejects forbidden steps only, and none while the model learns.`
 
 func newInstanceCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
@@ -38,9 +48,7 @@ func newInstanceInitCommand(a *cli.App) *cobra.Command {
 		Short: "Begin an instance of a specification",
 		Long: `Begin an instance of a specification, in its initial state or in that of --state.
 
-Spex records the step whatever its verdict is. The exit status is 1 when the error
-policy of the specification rejects the step. Unless the specification changes it, the
-policy rejects forbidden steps, and accepts allowed steps that were never seen before.`,
+` + conformanceHelp,
 		Example: "  spex instance init order order-17 --meta customer=acme",
 		Args:    cli.ExactArgs("SPEC", "ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -79,14 +87,12 @@ func newInstanceTransitionCommand(a *cli.App) *cobra.Command {
 		Short: "Record a step of an instance",
 		Long: `Record that an instance did ACTION and is now in STATE. Write __internal__ for the
 internal action. Without STATE, the specification determines the new state; an action
-that it does not allow leaves the instance in its state.
+that it does not allow there leads where it always does, or leaves the instance in its state.
 
 With --after the step waits for steps that other programs have yet to report: Spex stores
 it, and judges it when they have arrived, or after the cause_timeout of the specification.
 
-Spex records the step whatever its verdict is. The exit status is 1 when the error
-policy of the specification rejects the step. Unless the specification changes it, the
-policy rejects forbidden steps, and accepts allowed steps that were never seen before.`,
+` + conformanceHelp,
 		Example: `  spex instance transition order-17 pay paid
   spex instance transition order-17 ship --request-id parcel-4 --after payment-9`,
 		Args: cli.RangeArgs(2, "ID", "ACTION", "STATE"),
@@ -139,10 +145,10 @@ func reportStep(ctx context.Context, a *cli.App, send func(c *client.Client) (*s
 
 // rejection returns the error for a step that is recorded and nevertheless rejected.
 func rejection(r stepResultJSON) error {
-	switch r.standing() {
-	case standingNew:
+	switch r.Conformance {
+	case client.ConformanceNew:
 		return cli.AnswerNo("the step is recorded, but rejected: the specification allows it, but the error policy rejects steps that were never seen before")
-	case standingUnclear:
+	case client.ConformanceUnclear:
 		return cli.AnswerNo("the step is recorded, but the error policy of the specification rejects it: the model is not enough to tell whether the step is allowed")
 	}
 	return cli.AnswerNo("the step is recorded, but the specification rejects it")
@@ -153,27 +159,16 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 		drawHeldStep(w, p, r)
 		return
 	}
-	s := r.standing()
-	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(s.style(), s.say(r.Verdict)))
+	c := conformanceCell(r.Conformance)
+	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(c.Style, c.Text+conformanceMeanings[r.Conformance]))
 	var l cli.Pairs
 	l.Add("  step", fmt.Sprintf("%d: %s", r.Seq, showTransition(r.FromState, r.Action, r.State)))
 	l.Add("  spec", fmt.Sprintf("%s version %d", r.Spec, r.SpecVersion))
-	if j := r.Judgement; j != nil {
-		if why := showWhy(j.Reason, j.Explanation); why != "" {
-			l.Add("  why", why)
-		}
-		if j.WithPending != nil && *j.WithPending != r.Verdict {
-			l.Add("  with pending deviations", showVerdict(*j.WithPending))
-		}
-		if text := showGrade(j.Grade, s); text != "" {
-			l.Add("  with it", text)
-		}
-		if !j.BaselineEquivalent && s != standingOK && s != standingNew {
-			l.Add("  note", "the model was not equivalent to its specification before this step either")
-		}
+	if r.Explanation != "" {
+		l.Add("  why", r.Explanation)
 	}
-	if run := r.RunViolation; run != nil && (run.Seq != r.Seq || r.Judgement == nil) {
-		l.Add("  run", run.show())
+	if r.Conformance == client.ConformanceForbidden && !r.Rejected {
+		l.Add("  note", "not rejected: the model is learning, or on_error accepts forbidden steps")
 	}
 	if r.Duplicate {
 		l.Add("  note", "already recorded: this is the first answer again")
@@ -197,9 +192,6 @@ func parseMeta(args []string) (map[string]string, error) {
 	return meta, nil
 }
 
-// showVerdict writes a verdict for people.
-func showVerdict(v string) string { return strings.ReplaceAll(v, "_", " ") }
-
 // showTransition writes a step for people; an initialisation has no source.
 func showTransition(from, action, to string) string {
 	if from == "" {
@@ -208,28 +200,4 @@ func showTransition(from, action, to string) string {
 	return fmt.Sprintf("%s --[%s]-> %s", from, action, to)
 }
 
-// showGrade explains in what way a forbidden step makes the model differ from its specification. The
-// result is empty for other steps, and if the word "forbidden" says enough.
-func showGrade(grade *string, s standing) string {
-	if grade == nil || s != standingForbidden || gradeMeanings[explain.Grade(*grade)] == "" {
-		return ""
-	}
-	return showWhy(*grade, gradeMeanings[explain.Grade(*grade)])
-}
-
-var gradeMeanings = map[explain.Grade]string{
-	explain.BranchingMismatch: "every sequence of actions is allowed, but choices are made at different points",
-	explain.Undecided:         "the kind of difference could not be determined within the limits",
-}
-
-// showWhy joins the stable code of a reason with its sentence.
-func showWhy(reason, explanation string) string {
-	switch {
-	case explanation == "":
-		return reason
-	case reason == "":
-		return explanation
-	default:
-		return reason + ": " + explanation
-	}
-}
+func (t transitionJSON) show() string { return showTransition(t.From, t.Action, t.To) }

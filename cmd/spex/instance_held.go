@@ -31,12 +31,12 @@ func heldStepsToJSON(steps []*spexv1.HeldStep) []heldStepJSON {
 
 // drawHeldStep writes the answer to a step that waits for other steps.
 func drawHeldStep(w io.Writer, p cli.Painter, r stepResultJSON) {
-	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(cli.Warn, "held"))
+	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(cli.Warn, r.Conformance+": held"))
 	var l cli.Pairs
-	l.Add("  step", r.Held.step())
+	l.Add("  step", showUnapplied(r.Held.Action, r.Held.State))
 	l.Add("  waits for", strings.Join(r.Held.WaitsFor, ", "))
 	l.Add("  until", time.Time(r.Held.Until))
-	l.Add("  note", "the step is stored: it gets its number and its verdict when those steps have arrived, or at that time")
+	l.Add("  why", r.Explanation)
 	if r.Duplicate {
 		l.Add("  note", "already recorded")
 	}
@@ -51,14 +51,49 @@ func drawHeldSteps(w io.Writer, p cli.Painter, steps []heldStepJSON) {
 	cli.Printf(w, "\nThese steps wait for others that they follow from:\n")
 	t := cli.NewTable("REQUEST", "SINCE", "STEP", "WAITS FOR", "UNTIL")
 	for _, h := range steps {
-		t.Row(h.RequestID, time.Time(h.Time), h.step(), strings.Join(h.WaitsFor, ", "), time.Time(h.Until))
+		t.Row(h.RequestID, time.Time(h.Time), showUnapplied(h.Action, h.State), strings.Join(h.WaitsFor, ", "), time.Time(h.Until))
 	}
 	t.Write(w, p)
 }
 
-func (h heldStepJSON) step() string {
-	if h.State == "" {
-		return h.Action
+// showUnapplied writes a held or lost step, which may name no state.
+func showUnapplied(action, state string) string {
+	if state == "" {
+		return action
 	}
-	return h.Action + " to " + h.State
+	return action + " to " + state
+}
+
+// lostStepJSON is a held step that could not be applied.
+type lostStepJSON struct {
+	RequestID   string   `json:"request_id"` // the request id of the step
+	Action      string   `json:"action"`
+	State       string   `json:"state"` // the state that it named, or empty
+	Time        jsonTime `json:"time"`  // when it arrived
+	EventTime   jsonTime `json:"event_time"`
+	LostTime    jsonTime `json:"lost_time"` // when it was lost
+	Reason      string   `json:"reason"`    // a [reason of a loss](#values-that-many-commands-use)
+	Explanation string   `json:"explanation"`
+}
+
+func lostStepToJSON(l *spexv1.LostStep) lostStepJSON {
+	return lostStepJSON{
+		RequestID: l.GetRequestId(), Action: l.GetAction(), State: l.GetToState(),
+		Time: timeJSON(l.GetTime()), EventTime: timeJSON(l.GetEventTime()), LostTime: timeJSON(l.GetLostTime()),
+		Reason: enumName(l.GetReason().String(), "LOSS_REASON_"), Explanation: l.GetExplanation(),
+	}
+}
+
+// drawLostSteps lists the held steps that could not be applied, if there are any.
+func drawLostSteps(w io.Writer, p cli.Painter, steps []lostStepJSON) {
+	if len(steps) == 0 {
+		return
+	}
+	cli.Printf(w, "\nThese steps are lost, and are not in the history:\n")
+	t := cli.NewTable("REQUEST", "TIME", "STEP")
+	for _, l := range steps {
+		t.Row(l.RequestID, happened(l.EventTime, l.Time), showUnapplied(l.Action, l.State))
+		t.Note(l.Explanation)
+	}
+	t.Write(w, p)
 }

@@ -31,11 +31,13 @@ the latest step first, --sort created the one that began last; both read all ins
 of the cluster.
 
 --where takes a CEL expression over the instance: id, spec, spec_version, state, seq,
-meta, created, updated, age (since the last step), off_model, awaiting, held, terminal.
+meta, created, updated, age (since the last step), conformance (the worst one of its
+steps), timed_out, lost, off_model, awaiting, held, terminal.
 --stuck selects instances that took no step for a while although they could: it omits
 those in terminal states.`,
 		Example: `  spex instance list --sort updated --limit 20
   spex instance list --stuck 1h
+  spex instance list --where 'conformance == "forbidden"'
   spex instance list --where 'state == "pending" && age > duration("1h")'
   spex instance list --spec order --where 'has(meta.customer) && meta.customer == "acme"'`,
 		Args: cobra.NoArgs,
@@ -112,7 +114,7 @@ func newInstanceList(a *cli.App, order spexv1.InstanceOrder) *instanceList {
 	if order == spexv1.InstanceOrder_INSTANCE_ORDER_CREATED {
 		when, l.at = "CREATED", func(i instanceJSON) time.Time { return time.Time(i.CreatedAt) }
 	}
-	l.table = cli.NewTable("ID", "SPEC", "STATE", "STEPS", when, "NOTE")
+	l.table = cli.NewTable("ID", "SPEC", "STATE", "STEPS", when, "CONFORMANCE", "NOTE")
 	if a.Options.Output == cli.OutputJSON {
 		l.json = cli.NewJSONList(a.Stdout)
 	}
@@ -124,7 +126,7 @@ func (l *instanceList) add(i instanceJSON) error {
 	if l.json != nil {
 		return l.json.Add(i)
 	}
-	l.table.Row(i.ID, i.Spec, i.State, i.Seq, cli.ShowSecond(l.at(i)), instanceNote(i))
+	l.table.Row(i.ID, i.Spec, i.State, i.Seq, cli.ShowSecond(l.at(i)), conformanceCell(i.Conformance), instanceNote(i))
 	if l.n%instancePage > 0 {
 		return nil
 	}

@@ -22,7 +22,9 @@ func newInstanceGetCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get ID",
 		Short: "Show an instance and its history",
-		Long: `Show an instance and its kept steps, oldest first.
+		Long: `Show an instance and its kept steps, oldest first, with their conformance and the
+timeouts between them. Held and lost steps follow. The conformance of the instance is
+the worst one of its steps.
 
 With --history N the command shows only the last N steps, newest first, and how to
 read the steps before them.
@@ -72,6 +74,7 @@ func readInstance(ctx context.Context, c *client.Client, id string, stale bool) 
 		instanceJSON: instanceToJSON(got.GetInstance()),
 		History:      []stepJSON{},
 		HeldSteps:    heldStepsToJSON(got.GetHeld()),
+		LostSteps:    cli.MapSlice(got.GetLost(), lostStepToJSON),
 		Read:         readToJSON(got.GetRead(), stale),
 	}
 	// The history is read after the instance, so it may be newer, but never older. Steps beyond the
@@ -106,6 +109,7 @@ func readNewest(ctx context.Context, c *client.Client, id string, stale bool, n 
 		FirstKeptSeq: got.GetFirstKeptSeq(),
 		History:      []stepJSON{},
 		HeldSteps:    heldStepsToJSON(got.GetHeld()),
+		LostSteps:    cli.MapSlice(got.GetLost(), lostStepToJSON),
 		NextPage:     got.GetNextPageToken(),
 		Read:         readToJSON(got.GetRead(), stale),
 	}
@@ -123,12 +127,7 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 	l.Add("spec", fmt.Sprintf("%s version %d", i.Spec, i.SpecVersion))
 	l.Add("state", i.State)
 	l.Add("steps", i.Seq)
-	if i.OffModel {
-		l.Add("model", cli.Cell{Text: "the instance has left the model", Style: cli.Warn})
-	}
-	if i.RunViolation != nil {
-		l.Add("run", cli.Cell{Text: i.RunViolation.show(), Style: cli.Warn})
-	}
+	l.Add("conformance", conformanceCell(i.Conformance))
 	if i.Awaiting > 0 {
 		l.Add("awaiting", cli.Cell{Text: cli.Plural(i.Awaiting, "verdict"), Style: cli.Warn})
 	}
@@ -154,27 +153,19 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 	l.Write(w, p)
 	cli.Println(w, "")
 
-	t := cli.NewTable("SEQ", "TIME", "ACTION", "STATE", "VERDICT")
+	t := cli.NewTable("SEQ", "TIME", "ACTION", "STATE", "CONFORMANCE")
 	for _, s := range i.History {
-		when := time.Time(s.Time)
-		if event := time.Time(s.EventTime); !event.IsZero() {
-			when = event
+		t.Row(s.Seq, happened(s.EventTime, s.Time), s.Action, s.State, conformanceCell(s.Conformance))
+		if s.Explanation != "" {
+			t.Note(s.Explanation)
 		}
-		t.Row(s.Seq, when, s.Action, s.State, s.standing().cell(s.Verdict))
-		if s.Judgement != nil {
-			if why := showWhy(s.Judgement.Reason, s.Judgement.Explanation); why != "" {
-				t.Note(why)
-			}
-			if text := showGrade(s.Judgement.Grade, s.standing()); text != "" {
-				t.Note(text)
-			}
-		}
-		if s.RunViolation != nil {
-			t.Note(s.RunViolation.show())
+		if s.TimedOut {
+			t.Note("timed out in " + s.State + ": the next step did not come in time")
 		}
 	}
 	t.Write(w, p)
 	drawHeldSteps(w, p, i.HeldSteps)
+	drawLostSteps(w, p, i.LostSteps)
 	if i.NextPage != "" {
 		cli.Printf(w, "Older steps: spex instance get %s --history %d --page %s\n", i.ID, newest, i.NextPage)
 		return
@@ -186,10 +177,7 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 
 func instanceNote(i instanceJSON) cli.Cell {
 	var notes []string
-	switch {
-	case i.RunViolation != nil:
-		notes = append(notes, "forbidden step")
-	case i.OffModel:
+	if i.Conformance == "" && i.OffModel { // an older server says no more
 		notes = append(notes, "off the model")
 	}
 	if i.Awaiting > 0 {
@@ -201,6 +189,9 @@ func instanceNote(i instanceJSON) cli.Cell {
 			note += " for " + strings.Join(i.WaitsFor, ", ")
 		}
 		notes = append(notes, note)
+	}
+	if i.Lost > 0 {
+		notes = append(notes, cli.Plural(i.Lost, "step")+" lost")
 	}
 	if i.TimedOut {
 		notes = append(notes, "timed out")

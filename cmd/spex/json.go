@@ -1,6 +1,10 @@
 package main
 
-import "time"
+import (
+	"time"
+
+	"github.com/spexio/spex/cmd/spex/look"
+)
 
 // This file defines the JSON of the command line. TestJSONReference generates docs/json.md from these
 // structs: the comment after a field is its meaning there. Unknown values are null, lists are never
@@ -53,18 +57,19 @@ type judgementJSON struct {
 
 // stepResultJSON is the answer of instance init and instance transition.
 type stepResultJSON struct {
-	Namespace   string         `json:"namespace"`
-	ID          string         `json:"id"` // the identifier of the instance
-	Incarnation uint64         `json:"incarnation"`
-	Seq         uint64         `json:"seq"`
-	FromState   string         `json:"from_state"`
-	Action      string         `json:"action"`
-	State       string         `json:"state"` // the state after the step
-	Verdict     string         `json:"verdict"`
-	Judgement   *judgementJSON `json:"judgement"`
-	Rejected    bool           `json:"rejected"` // the error policy rejects the step; it is stored, and the exit status is 1
-	Duplicate   bool           `json:"duplicate"`
-	OffModel    bool           `json:"off_model"`
+	Namespace   string `json:"namespace"`
+	ID          string `json:"id"` // the identifier of the instance
+	Incarnation uint64 `json:"incarnation"`
+	Seq         uint64 `json:"seq"`
+	FromState   string `json:"from_state"`
+	Action      string `json:"action"`
+	State       string `json:"state"` // the state after the step
+	outcomeJSON
+	Verdict   string         `json:"verdict"`
+	Judgement *judgementJSON `json:"judgement"`
+	Rejected  bool           `json:"rejected"` // the error policy rejects the step; it is stored, and the exit status is 1
+	Duplicate bool           `json:"duplicate"`
+	OffModel  bool           `json:"off_model"`
 	// RunViolation is null unless the steps of the instance prove a violation of the specification. The
 	// proof does not depend on the model.
 	RunViolation *runViolationJSON `json:"run_violation"`
@@ -96,11 +101,12 @@ type instanceJSON struct {
 	Incarnation uint64            `json:"incarnation"`
 	Spec        string            `json:"spec"`
 	SpecVersion uint64            `json:"spec_version"`
-	State       string            `json:"state"`      // its present state
-	Seq         uint64            `json:"seq"`        // the sequence number of its last step
-	Meta        map[string]string `json:"meta"`       // the metadata that it began with
-	CreatedAt   jsonTime          `json:"created_at"` // the time of its first step
-	UpdatedAt   jsonTime          `json:"updated_at"` // the time of its last step
+	State       string            `json:"state"`       // its present state
+	Conformance string            `json:"conformance"` // the worst of its steps, in the order `ok`, `new`, `pending`, `unclear`, `forbidden`
+	Seq         uint64            `json:"seq"`         // the sequence number of its last step
+	Meta        map[string]string `json:"meta"`        // the metadata that it began with
+	CreatedAt   jsonTime          `json:"created_at"`  // the time of its first step
+	UpdatedAt   jsonTime          `json:"updated_at"`  // the time of its last step
 	OffModel    bool              `json:"off_model"`
 	// RunViolation is null unless the steps of the instance prove a violation of the specification. The
 	// proof does not depend on the model.
@@ -112,17 +118,20 @@ type instanceJSON struct {
 	Held         uint32            `json:"held"`       // steps that wait for others
 	HeldSince    jsonTime          `json:"held_since"` // since when the first of them waits
 	WaitsFor     []string          `json:"waits_for"`  // the request ids that they miss
+	Lost         uint32            `json:"lost"`       // held steps that could not be applied, up to 100
 	Shard        uint32            `json:"shard"`
 }
 
 // stepJSON is one entry of a history.
 type stepJSON struct {
-	Seq          uint64            `json:"seq"`
-	FromState    string            `json:"from_state"`
-	Action       string            `json:"action"`
-	State        string            `json:"state"` // the state after the step
-	Time         jsonTime          `json:"time"`  // when the step was stored
-	EventTime    jsonTime          `json:"event_time"`
+	Seq       uint64   `json:"seq"`
+	FromState string   `json:"from_state"`
+	Action    string   `json:"action"`
+	State     string   `json:"state"` // the state after the step
+	Time      jsonTime `json:"time"`  // when the step was stored
+	EventTime jsonTime `json:"event_time"`
+	outcomeJSON
+	TimedOut     bool              `json:"timed_out"` // the next step did not come in time
 	Verdict      string            `json:"verdict"`
 	Judgement    *judgementJSON    `json:"judgement"`
 	RunViolation *runViolationJSON `json:"run_violation"` // only for the step that proves the violation
@@ -146,6 +155,7 @@ type instanceHistoryJSON struct {
 	FirstKeptSeq uint64         `json:"first_kept_seq"` // the oldest step that is kept
 	History      []stepJSON     `json:"history"`        // the kept steps, oldest first; with `--history N` the last N, newest first
 	HeldSteps    []heldStepJSON `json:"held_steps"`     // in the order of their arrival; empty with `--page`
+	LostSteps    []lostStepJSON `json:"lost_steps"`     // held steps that could not be applied, oldest first; empty with `--page`
 	NextPage     string         `json:"next_page"`      // with `--history`, the `--page` for older steps; empty if there are none
 	Read         readJSON       `json:"read"`           // how fresh the response is
 }
@@ -186,6 +196,11 @@ type specAppliedJSON struct {
 	AddedCount      uint32           `json:"added_count"`      // the number of all added ones
 	RemovedCount    uint32           `json:"removed_count"`    // the number of all removed ones
 	TakenOver       uint32           `json:"taken_over"`       // transitions that the model adopted from that of the previous version
+
+	AcceptancesKept         []transitionJSON `json:"acceptances_kept"`          // accepted transitions of the previous version that stay accepted, up to 100
+	AcceptancesDropped      []transitionJSON `json:"acceptances_dropped"`       // those that are neither accepted nor specified now, up to 100
+	AcceptancesKeptCount    uint32           `json:"acceptances_kept_count"`    // the number of all kept ones
+	AcceptancesDroppedCount uint32           `json:"acceptances_dropped_count"` // the number of all dropped ones
 }
 
 // specJSON is a specification, as in spec get.
@@ -284,6 +299,13 @@ type modelContentJSON struct {
 	modelJSON
 	Relation []activityJSON `json:"relation"` // the transitions of the model, sorted
 	Coverage *coverageJSON  `json:"coverage"` // what was seen of the specification; null from a server that does not count
+	Warnings []string       `json:"warnings"`
+}
+
+// modelSealedJSON is the result of model seal.
+type modelSealedJSON struct {
+	modelJSON
+	Warnings []string `json:"warnings"`
 }
 
 // activityJSON is a transition of a model, and how often it happened.
@@ -320,21 +342,7 @@ type modelImportJSON struct {
 	Model     modelJSON        `json:"model"`     // the model afterwards
 	Forbidden []transitionJSON `json:"forbidden"` // what `--force` accepted although the specification forbids it, up to 100
 	Grade     *modelGradeJSON  `json:"grade"`     // null unless the model is known not to be equivalent
-}
-
-// replayJSON is the summary of replay. Events is the sum of OK, the two kinds of deviations, Pending
-// and Errors.
-type replayJSON struct {
-	Cases                    int64   `json:"cases"`                      // cases in the log
-	Events                   int64   `json:"events"`                     // the sum of the next five; initialisations are not events
-	OK                       int64   `json:"ok"`                         // stored events with this verdict, also from earlier runs
-	DeviationStillEquivalent int64   `json:"deviation_still_equivalent"` // likewise
-	DeviationNotEquivalent   int64   `json:"deviation_not_equivalent"`   // likewise
-	Pending                  int64   `json:"pending"`                    // stored events without a verdict at the end
-	Errors                   int64   `json:"errors"`                     // refused events, and those after them in their cases
-	Retries                  int64   `json:"retries"`                    // requests, and steps of a batch, that were sent again
-	Seconds                  float64 `json:"seconds"`
-	EventsPerSecond          float64 `json:"events_per_second"` // of stored events
+	Warnings  []string         `json:"warnings"`  // those of `model seal`, if this call sealed the model
 }
 
 // checkJSON is the answer of check.
@@ -364,25 +372,28 @@ type checkedModelJSON struct {
 
 // deviationJSON is one element of the answer of deviations.
 type deviationJSON struct {
-	Spec           string         `json:"spec"`
-	SpecVersion    uint64         `json:"spec_version"`
-	Transition     transitionJSON `json:"transition"` // the step that deviated
-	Verdict        string         `json:"verdict"`    // its worst verdict
-	Reason         string         `json:"reason"`     // the reason of that verdict, as a stable code
-	Explanation    string         `json:"explanation"`
-	Grade          *string        `json:"grade"`
-	Count          uint64         `json:"count"`          // how often instances took it
-	FirstInstance  string         `json:"first_instance"` // the first instance that took it
-	FirstTime      jsonTime       `json:"first_time"`
-	LastInstance   string         `json:"last_instance"` // the last instance that took it
-	LastTime       jsonTime       `json:"last_time"`
-	FirstEventTime jsonTime       `json:"first_event_time"` // when the first step happened, according to its sender
-	LastEventTime  jsonTime       `json:"last_event_time"`  // the same for the last step
-	Joint          *jointJSON     `json:"joint"`            // null until it is judged with the deviations of all shards
-	Rejection      *rejectionJSON `json:"rejection"`        // null unless a review has rejected it
+	Spec           string                `json:"spec"`
+	SpecVersion    uint64                `json:"spec_version"`
+	Transition     transitionJSON        `json:"transition"`  // the step that deviated
+	Conformance    string                `json:"conformance"` // the worst of its steps and their consequences: `new`, `unclear` or `forbidden`
+	Verdict        string                `json:"verdict"`     // its worst verdict
+	Reason         string                `json:"reason"`      // the reason of that verdict, as a stable code
+	Explanation    string                `json:"explanation"`
+	Grade          *string               `json:"grade"`
+	Count          uint64                `json:"count"`            // how often instances took it
+	FirstInstance  string                `json:"first_instance"`   // the first instance that took it, by event time
+	FirstTime      jsonTime              `json:"first_time"`       // when the cluster received that step
+	LastInstance   string                `json:"last_instance"`    // the last instance that took it, by event time
+	LastTime       jsonTime              `json:"last_time"`        // when the cluster received that step
+	FirstEventTime jsonTime              `json:"first_event_time"` // when the first step happened, according to its sender
+	LastEventTime  jsonTime              `json:"last_event_time"`  // the same for the last step
+	LastStoredTime jsonTime              `json:"last_stored_time"`
+	Consequences   look.ConsequencesJSON `json:"consequences"`
+	Joint          *jointJSON            `json:"joint"`     // null until it is judged with the deviations of all shards
+	Rejection      *rejectionJSON        `json:"rejection"` // null unless a review has rejected it
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed      bool              `json:"allowed"`
-	RunViolation *runViolationJSON `json:"run_violation"` // the model has the step (verdict `ok`), but a run proved it forbidden
+	RunViolation *runViolationJSON `json:"run_violation"` // null unless only a run proved it forbidden
 }
 
 // versionJSON is the answer of version. Server is null without --server.

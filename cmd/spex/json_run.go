@@ -27,11 +27,6 @@ func runViolationToJSON(v *typesv1.RunViolation) *runViolationJSON {
 	}
 }
 
-// show returns the violation as one line.
-func (v *runViolationJSON) show() string {
-	return "the run violates the specification: " + v.Explanation
-}
-
 // jointJSON is the judgement of a deviation together with the deviations of all shards that were pending
 // before it.
 type jointJSON struct {
@@ -51,6 +46,33 @@ func jointToJSON(j *typesv1.JointJudgement) *jointJSON {
 		Verdict: verdictName(j.GetVerdict()), Joint: j.GetJoint(), With: cli.MapSlice(j.GetWith(), transitionToJSON), Explanation: j.GetExplanation(),
 		ModelVersion: j.GetModelVersion(), PendingVersion: j.GetPendingVersion(),
 	}
+}
+
+// replayJSON is the summary of replay. Events is the sum of OK, the two kinds of deviations, Pending
+// and Errors.
+type replayJSON struct {
+	Cases                    int64   `json:"cases"`                      // cases in the log
+	Events                   int64   `json:"events"`                     // the sum of the next five; initialisations are not events
+	OK                       int64   `json:"ok"`                         // stored events with this verdict, also from earlier runs
+	DeviationStillEquivalent int64   `json:"deviation_still_equivalent"` // likewise
+	DeviationNotEquivalent   int64   `json:"deviation_not_equivalent"`   // likewise
+	Pending                  int64   `json:"pending"`                    // stored events without a verdict at the end
+	Errors                   int64   `json:"errors"`                     // refused events, and those after them in their cases
+	Retries                  int64   `json:"retries"`                    // requests, and steps of a batch, that were sent again
+	Seconds                  float64 `json:"seconds"`
+	EventsPerSecond          float64 `json:"events_per_second"` // of stored events
+
+	Conformance conformanceCountsJSON `json:"conformance"` // the stored events by conformance
+	Timeouts    int64                 `json:"timeouts"`    // events that came later than `transition_timeout` allows, by the times of the log
+}
+
+// conformanceCountsJSON counts steps by conformance.
+type conformanceCountsJSON struct {
+	OK        int64 `json:"ok"`        // allowed, or accepted
+	New       int64 `json:"new"`       // allowed, and not in the sealed model
+	Unclear   int64 `json:"unclear"`   // the model is not enough to tell
+	Forbidden int64 `json:"forbidden"` // not allowed, also if a model has learned them
+	Pending   int64 `json:"pending"`   // not judged at the end, or so long ago that the verdict is not kept
 }
 
 // logInfoJSON describes an event log.

@@ -7,17 +7,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/look"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
-)
-
-// The names of verdicts in the output.
-const (
-	verdictOK              = "ok"
-	verdictStillEquivalent = "deviation_still_equivalent"
-	verdictNotEquivalent   = "deviation_not_equivalent"
-	verdictPending         = "pending"
 )
 
 // verdictName returns the name of a verdict. A verdict that only a newer server knows has its number as
@@ -87,8 +80,9 @@ func stepResultToJSON(r *spexv1.StepResponse) stepResultJSON {
 		ModelVersion: r.GetModelVersion(),
 		Shard:        r.GetShard(),
 		Index:        r.GetIndex(),
+		Allowed:      r.GetAllowed(),
+		outcomeJSON:  outcomeToJSON(r),
 	}
-	out.Allowed = r.GetAllowed() || out.standing() == standingNew
 	if r.GetHeld() != nil {
 		held := heldStepToJSON(r.GetHeld())
 		out.Held = &held
@@ -122,11 +116,13 @@ func instanceToJSON(i *spexv1.Instance) instanceJSON {
 		HeldSince:    timeJSON(i.GetHeldSince()),
 		WaitsFor:     append([]string{}, i.GetWaitsFor()...),
 		Shard:        i.GetShard(),
+		Conformance:  i.GetConformance(),
+		Lost:         i.GetLost(),
 	}
 }
 
 func stepToJSON(s *spexv1.Step) stepJSON {
-	out := stepJSON{
+	return stepJSON{
 		Seq:          s.GetSeq(),
 		FromState:    s.GetFromState(),
 		Action:       s.GetAction(),
@@ -136,9 +132,10 @@ func stepToJSON(s *spexv1.Step) stepJSON {
 		Verdict:      verdictName(s.GetVerdict()),
 		Judgement:    judgementToJSON(s.GetJudgement()),
 		RunViolation: runViolationToJSON(s.GetRunViolation()),
+		Allowed:      s.GetAllowed(),
+		TimedOut:     s.GetTimedOut(),
+		outcomeJSON:  outcomeToJSON(s),
 	}
-	out.Allowed = s.GetAllowed() || out.standing() == standingNew
-	return out
 }
 
 func readToJSON(r *spexv1.ReadInfo, stale bool) readJSON {
@@ -189,7 +186,7 @@ func specInfoToJSON(s *spexv1.SpecificationInfo) specInfoJSON {
 }
 
 func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {
-	out := deviationJSON{
+	return deviationJSON{
 		Spec:           d.GetSpec(),
 		SpecVersion:    d.GetSpecVersion(),
 		Transition:     transitionToJSON(d.GetTransition()),
@@ -207,9 +204,11 @@ func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {
 		Joint:          jointToJSON(d.GetJoint()),
 		Rejection:      rejectionToJSON(d.GetRejection()),
 		RunViolation:   runViolationToJSON(d.GetRunViolation()),
+		Allowed:        d.GetAllowed(),
+		Conformance:    d.GetConformance(),
+		LastStoredTime: timeJSON(d.GetLastStoredTime()),
+		Consequences:   look.Consequences(d),
 	}
-	out.Allowed = d.GetAllowed() || out.standing() == standingNew
-	return out
 }
 
 // durationJSON returns a duration in the syntax of specifications, or nil for 0, which means never.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -104,6 +103,7 @@ has the counts for each minute of the last day and each hour of the last 30 days
 				if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawModel(w, p, out) }); err != nil {
 					return err
 				}
+				warnOfModel(a, out.Spec, out.Warnings)
 				if failures := m.GetFailures(); len(failures) > 0 {
 					return &client.PartialError{Failures: failures}
 				}
@@ -165,7 +165,8 @@ waits for up to a minute unless --timeout is given.
 
 If the model has learned steps that the specification forbids, the command lists them
 and ends with status 1, and the model continues to learn. --force accepts the steps,
-with an owner and a reason that 'spex model history' keeps.
+with an owner and a reason that 'spex model history' keeps. The command warns of steps
+that use a name of the specification for another state, and so does 'spex model get'.
 
 A model that began as its specification (model: specification) is sealed from the
 beginning. The command reduces it to the steps that were seen so far: any other step that
@@ -180,30 +181,29 @@ the specification allows is then reported as new.`,
 		}
 		raiseTimeout(a, cmd)
 		return a.WithClient(cmd.Context(), func(c *client.Client) error {
-			m, accepted, err := sealModel(cmd.Context(), c, args[0], forbidden)
+			resp, err := c.Seal(cmd.Context(), &spexv1.SealModelRequest{Spec: args[0], Forbidden: forbidden})
 			if errors.Is(err, client.ErrModelNotEquivalent) {
 				return cli.AnswerNo("%s", refusalText(err))
 			}
 			if err != nil {
 				return err
 			}
-			out := modelToJSON(m)
+			out := modelSealedJSON{modelToJSON(resp.GetModel()), append([]string{}, resp.GetWarnings()...)}
+			defer warnOfModel(a, out.Spec, out.Warnings)
 			return a.Emit(out, func(w io.Writer, _ cli.Painter) {
 				cli.Printf(w, "sealed %s with %s\n", out.Spec, cli.Plural(out.Transitions, "transition"))
-				drawForbidden(w, out.Spec, accepted)
+				drawForbidden(w, out.Spec, transitionsToJSON(resp.GetForbidden()))
 			})
 		})
 	}
 	return cmd
 }
 
-// sealModel seals a model, and returns the forbidden transitions that were accepted with it.
-func sealModel(ctx context.Context, c *client.Client, spec string, forbidden *spexv1.Forbidden) (*spexv1.ModelInfo, []transitionJSON, error) {
-	resp, err := c.Seal(ctx, &spexv1.SealModelRequest{Spec: spec, Forbidden: forbidden})
-	if err != nil {
-		return nil, nil, err
+// warnOfModel writes the warnings of the server about a model.
+func warnOfModel(a *cli.App, spec string, warnings []string) {
+	for _, text := range warnings {
+		a.Warnf("%s: %s", spec, text)
 	}
-	return resp.GetModel(), transitionsToJSON(resp.GetForbidden()), nil
 }
 
 func newModelLearnCommand(a *cli.App) *cobra.Command {

@@ -6,7 +6,7 @@ import (
 )
 
 func modelContentToJSON(m *spexv1.GetModelResponse) modelContentJSON {
-	out := modelContentJSON{modelJSON: modelToJSON(m.GetInfo()), Relation: []activityJSON{}}
+	out := modelContentJSON{modelJSON: modelToJSON(m.GetInfo()), Relation: []activityJSON{}, Warnings: append([]string{}, m.GetWarnings()...)}
 	for i, t := range m.GetTransitions() {
 		row := activityJSON{transitionJSON: transitionToJSON(t), Minutes: []frequencyJSON{}, Hours: []frequencyJSON{}}
 		if i < len(m.GetActivity()) {

@@ -245,6 +245,7 @@ func importModels(ctx context.Context, a *cli.App, c *client.Client, paths []str
 			break
 		}
 		imported.File = paths[i]
+		warnOfModel(a, imported.Spec, imported.Warnings)
 		out = append(out, imported)
 	}
 	err := a.Emit(out, func(w io.Writer, _ cli.Painter) {
@@ -275,15 +276,19 @@ func importModel(ctx context.Context, c *client.Client, f *model.File, replace b
 	if err != nil {
 		return modelImportJSON{}, err
 	}
-	out := modelImportJSON{Spec: f.Spec, Added: resp.GetAdded(), Removed: resp.GetRemoved(), Model: modelToJSON(resp.GetModel()), Forbidden: transitionsToJSON(resp.GetForbidden())}
+	out := modelImportJSON{
+		Spec: f.Spec, Added: resp.GetAdded(), Removed: resp.GetRemoved(), Model: modelToJSON(resp.GetModel()),
+		Forbidden: transitionsToJSON(resp.GetForbidden()), Warnings: []string{},
+	}
 	if !f.Learning && resp.GetModel().GetMode() == typesv1.ModelMode_MODEL_MODE_LEARNING {
 		// The file has 'Learning mode: false', so the model must be sealed: from then on it judges new steps
 		// instead of learning them.
-		sealed, accepted, err := sealModel(ctx, c, f.Spec, forbidden)
+		sealed, err := c.Seal(ctx, &spexv1.SealModelRequest{Spec: f.Spec, Forbidden: forbidden})
 		if err != nil {
 			return out, fmt.Errorf("the transitions are imported, but sealing failed: %w", err)
 		}
-		out.Sealed, out.Model, out.Forbidden = true, modelToJSON(sealed), accepted
+		out.Sealed, out.Model, out.Forbidden = true, modelToJSON(sealed.GetModel()), transitionsToJSON(sealed.GetForbidden())
+		out.Warnings = append(out.Warnings, sealed.GetWarnings()...)
 	}
 	if eq := out.Model.Equivalent; eq != nil && !*eq {
 		if out.Grade, err = explainGrade(ctx, c, f.Spec, out.Model.SpecVersion); err != nil {

@@ -88,6 +88,9 @@ func newModelAcceptCommand(a *cli.App) *cobra.Command {
 		Long: `Add deviating transitions to the model of a specification. A TRANSITION is
 written as 'spex deviations' shows it, in quotes: 'FROM --[ACTION]-> TO'.
 
+An acceptance covers exactly these transitions, not the steps that follow them. It also
+holds in new versions of the specification, unless 'spex spec apply' says otherwise.
+
 The command compares the model with its specification without the transitions and
 with them. If the model would no longer be equivalent, the command changes nothing and
 ends with status 1, unless --force is given. A model that merely lacks parts of the
@@ -193,8 +196,8 @@ func newModelRejectCommand(a *cli.App) *cobra.Command {
 		Short: "Record that deviations were reviewed and are wrong",
 		Long: `Record that deviations were reviewed and are wrong. The model does not change: such
 steps still deviate. 'spex deviations' shows the note, and no longer counts the
-deviation as unreviewed. A TRANSITION is written as 'spex deviations'
-shows it, in quotes: 'FROM --[ACTION]-> TO'.`,
+deviation as unreviewed; with --fail-on-deviation it fails if the step happens again.
+A TRANSITION is written as 'spex deviations' shows it, in quotes: 'FROM --[ACTION]-> TO'.`,
 		Example: `  spex model reject order 'cart --[ship]-> shipped' --owner warehouse --reason 'bug 12, fixed in 3.4'`,
 		Args:    reviewArgs,
 	}

@@ -46,6 +46,10 @@ times, or that of the file if the times are equal; in XES they have the order of
 The state after a step is the activity, unless --state names a column, or --actions-only
 leaves it to the specification.
 
+The summary counts the events by conformance. With a transition_timeout it also counts
+the events that came too long after the one before, by the times of the log; the time
+after the last event of a case is not checked, and the cluster does not store these timeouts.
+
 An event __initialisation__ says when its case began, and with --state in which
 state; it is not counted. Cases without one begin in the initial state of the
 specification.
@@ -76,7 +80,7 @@ servers with --addr, so that the replay continues when one of them is down.
 	cmd.Flags().StringVar(&f.log.Prefix, "prefix", "", "`text` before the case in the id of the instance")
 	cmd.Flags().StringArrayVar(&f.log.Meta, "meta", nil, "`column` kept as metadata of the instance, or key=column; repeatable")
 	cmd.Flags().IntVar(&f.concurrency, "concurrency", 256, "cases in flight at a time")
-	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 when a step deviates")
+	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 when a step is not ok, or for a timeout that on_error rejects")
 	cmd.Flags().BoolVar(&f.actions, "actions-only", false, "the log has no states: the specification says where each activity leads")
 	cmd.MarkFlagsMutuallyExclusive("actions-only", "state")
 	return cmd
@@ -106,11 +110,12 @@ func runReplay(ctx context.Context, a *cli.App, path string, f replayFlags) erro
 	defer log.Close()
 	return a.WithQuietClient(ctx, replayAttempt, func(c *client.Client) error {
 		// Without this check, an unknown specification would fail every case.
-		if _, _, err := c.GetSpecification(ctx, f.spec, 0); err != nil {
+		definition, _, err := c.GetSpecification(ctx, f.spec, 0)
+		if err != nil {
 			return err
 		}
 		r := newReplayer(c, a.Namespace(), f.spec, f.concurrency)
-		r.actionsOnly = f.actions
+		r.actionsOnly, r.timeouts = f.actions, newLogTimeouts(definition)
 		started := a.Now()
 		bar := a.StartProgress(func() string { return r.progress(a.Now().Sub(started)) })
 		runErr := r.run(ctx, log.Cases())
@@ -136,26 +141,31 @@ func reportReplay(a *cli.App, r *replayer, out replayJSON, f replayFlags, runErr
 		}
 		return runErr
 	}
-	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawReplay(w, p, out, f.spec) }); err != nil {
+	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawReplay(w, p, out, f.spec, r.timeouts.limit > 0) }); err != nil {
 		return err
 	}
+	noteTimeouts(a, r)
 	for _, column := range r.withoutValue(f.log.Meta) {
 		a.Warnf("no case has a value for --meta %s", column)
 	}
 	if n := r.initDeviations.Load(); n > 0 {
 		a.Warnf("%s deviated too; they are not counted as events", cli.Plural(n, "initialisation"))
 	}
-	deviations := out.DeviationStillEquivalent + out.DeviationNotEquivalent + r.initDeviations.Load()
+	deviations := out.Conformance.deviating() + r.initDeviations.Load()
 	switch {
 	case out.Errors > 0:
 		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "event"))
 	case f.fail && deviations > 0:
 		return cli.AnswerNo("%s", cli.Plural(deviations, "deviating step"))
+	case f.fail && out.Timeouts > 0 && r.timeouts.rejected:
+		return cli.AnswerNo("%s", cli.Plural(out.Timeouts, "timeout"))
+	case f.fail && out.Conformance.Pending > 0:
+		return cli.AnswerNo("%s without a verdict: run the command again, or with another --prefix if the verdicts are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
 	}
 	return nil
 }
 
-func drawReplay(w io.Writer, p cli.Painter, r replayJSON, specName string) {
+func drawReplay(w io.Writer, p cli.Painter, r replayJSON, specName string, timed bool) {
 	number := func(n int64, s cli.Style) cli.Cell {
 		if n == 0 {
 			s = cli.Faint
@@ -166,16 +176,20 @@ func drawReplay(w io.Writer, p cli.Painter, r replayJSON, specName string) {
 	t.Right[1] = true
 	t.Row("cases", r.Cases)
 	t.Row("events", r.Events)
-	t.Row("  ok", number(r.OK, cli.Good))
-	t.Row("  deviation still equivalent", number(r.DeviationStillEquivalent, cli.Warn))
-	t.Row("  deviation not equivalent", number(r.DeviationNotEquivalent, cli.Bad))
-	t.Row("  pending", number(r.Pending, cli.Warn))
+	t.Row("  ok", number(r.Conformance.OK, cli.Good))
+	t.Row("  new", number(r.Conformance.New, cli.Warn))
+	t.Row("  unclear", number(r.Conformance.Unclear, cli.Warn))
+	t.Row("  forbidden", number(r.Conformance.Forbidden, cli.Bad))
+	t.Row("  pending", number(r.Conformance.Pending, cli.Warn))
 	t.Row("  errors", number(r.Errors, cli.Bad))
+	if timed {
+		t.Row("timeouts", number(r.Timeouts, cli.Bad))
+	}
 	t.Row("retries", number(r.Retries, cli.Plain))
 	t.Row("seconds", fmt.Sprintf("%.2f", r.Seconds))
 	t.Row("events per second", fmt.Sprintf("%.0f", r.EventsPerSecond))
 	t.Write(w, p)
-	if r.DeviationStillEquivalent+r.DeviationNotEquivalent > 0 {
+	if r.Conformance.deviating() > 0 {
 		cli.Printf(w, "\nSee what deviated: spex deviations --spec %s\n", specName)
 	}
 }

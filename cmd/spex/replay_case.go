@@ -32,6 +32,11 @@ type caseRun struct {
 // tally counts the recorded steps of a case.
 type tally struct {
 	ok, still, not, initDeviations int64
+	// fine, unseen, unclear and forbidden count by conformance what ok, still and not count by verdict.
+	fine, unseen, unclear, forbidden int64
+	// late describes the timeouts. untimed counts the events that lack a time to check for one.
+	late    []string
+	untimed int64
 	// forgotten counts steps whose verdict the cluster no longer keeps.
 	forgotten int64
 	pending   []*spexv1.TransitionRequest
@@ -42,6 +47,14 @@ func (r *replayer) add(t *tally) {
 	r.ok.Add(t.ok)
 	r.still.Add(t.still)
 	r.not.Add(t.not)
+	r.fine.Add(t.fine)
+	r.unseen.Add(t.unseen)
+	r.unclear.Add(t.unclear)
+	r.forbidden.Add(t.forbidden)
+	r.untimed.Add(t.untimed)
+	for _, text := range t.late {
+		r.late.add(text)
+	}
 	r.initDeviations.Add(t.initDeviations)
 	r.pending.addForgotten(t.forgotten)
 	r.pending.add(t.pending...)
@@ -126,7 +139,7 @@ func (c *caseRun) begin(ctx context.Context) error {
 		return &initError{err}
 	}
 	c.incarnation = resp.GetIncarnation()
-	if isDeviation(resp.GetVerdict()) {
+	if (&client.Event{Response: resp}).Deviates() {
 		c.tally.initDeviations++
 	}
 	return nil
@@ -164,8 +177,9 @@ func (c *caseRun) playChunk(ctx context.Context) error {
 			}
 			return err
 		}
+		c.checkGap(c.recorded, result.GetResponse().GetFromState())
 		c.recorded++
-		c.tally.count(result.GetResponse().GetVerdict(), steps[i])
+		c.tally.count(result.GetResponse(), steps[i])
 	}
 	if len(results) < len(steps) && batchErr == nil {
 		batchErr = fmt.Errorf("the server answered %d of %d steps", len(results), len(steps))
@@ -178,8 +192,18 @@ func sequence(event int) uint64 { return uint64(event) + 2 }
 
 // count counts one recorded event. If its verdict is pending, count keeps the step, so that the replay
 // can ask for the verdict again.
-func (t *tally) count(v typesv1.Verdict, step *spexv1.TransitionRequest) {
-	switch v {
+func (t *tally) count(resp *spexv1.StepResponse, step *spexv1.TransitionRequest) {
+	switch resp.GetConformance() {
+	case client.ConformanceOK:
+		t.fine++
+	case client.ConformanceNew:
+		t.unseen++
+	case client.ConformanceUnclear:
+		t.unclear++
+	case client.ConformanceForbidden:
+		t.forbidden++
+	}
+	switch resp.GetVerdict() {
 	case typesv1.Verdict_VERDICT_OK:
 		t.ok++
 	case typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT:
@@ -192,8 +216,4 @@ func (t *tally) count(v typesv1.Verdict, step *spexv1.TransitionRequest) {
 		// An earlier replay recorded the step so long ago that the cluster no longer keeps the verdict.
 		t.forgotten++
 	}
-}
-
-func isDeviation(v typesv1.Verdict) bool {
-	return v == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT || v == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 }

@@ -36,8 +36,11 @@ type replayer struct {
 	concurrency int
 	// actionsOnly means that the specification determines the state after a step.
 	actionsOnly bool
+	timeouts    logTimeouts
 
 	cases, done, events, ok, still, not, errs atomic.Int64
+	// These are the sums of the same fields of tally.
+	fine, unseen, unclear, forbidden, untimed atomic.Int64
 	// initDeviations counts initialisations that deviate. They do not count as events.
 	initDeviations atomic.Int64
 	// metaKeys has the metadata keys for which a case had a value. While run is under way, only feed
@@ -46,8 +49,8 @@ type replayer struct {
 	// fed is set once the whole log has been read. From then on, cases is the total.
 	fed atomic.Bool
 
-	pending  pendingSteps
-	problems problemList
+	pending        pendingSteps
+	problems, late problemList
 }
 
 func newReplayer(c *client.Client, namespace, spec string, concurrency int) *replayer {
@@ -128,7 +131,7 @@ func (r *replayer) askAgain(ctx context.Context) error {
 					judged.pending = append(judged.pending, chunk[i])
 					continue
 				}
-				judged.count(result.GetResponse().GetVerdict(), chunk[i])
+				judged.count(result.GetResponse(), chunk[i])
 			}
 			r.add(&judged)
 		}
@@ -160,12 +163,17 @@ func (r *replayer) summary(took time.Duration) replayJSON {
 		Errors:                   r.errs.Load(),
 		Retries:                  int64(r.client.Stats().Retries),
 		Seconds:                  cli.Round3(took.Seconds()),
+		Timeouts:                 int64(len(r.late.list()) + r.late.hidden()),
+		Conformance:              conformanceCountsJSON{OK: r.fine.Load(), New: r.unseen.Load(), Unclear: r.unclear.Load(), Forbidden: r.forbidden.Load()},
 	}
+	out.Conformance.Pending = out.Events - out.Errors - out.Conformance.OK - out.Conformance.deviating()
 	if took > 0 {
 		out.EventsPerSecond = cli.Round3(float64(out.Events-out.Errors) / took.Seconds())
 	}
 	return out
 }
+
+func (c conformanceCountsJSON) deviating() int64 { return c.New + c.Unclear + c.Forbidden }
 
 // progress returns the line that a terminal shows while the replay runs.
 func (r *replayer) progress(took time.Duration) string {
@@ -177,7 +185,7 @@ func (r *replayer) progress(took time.Duration) string {
 	if s := took.Seconds(); s > 0 {
 		line += fmt.Sprintf(", %.0f/s", float64(played)/s)
 	}
-	if n := r.still.Load() + r.not.Load(); n > 0 {
+	if n := r.unseen.Load() + r.unclear.Load() + r.forbidden.Load(); n > 0 {
 		line += ", " + cli.Plural(n, "deviation")
 	}
 	return line

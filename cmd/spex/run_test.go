@@ -4,10 +4,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	oldserver "github.com/spexio/spex/internal/conformance/fill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
+
+// ofOlderServer completes a message as the client does.
+func ofOlderServer[M any](m M) M {
+	oldserver.Message(m)
+	return m
+}
 
 // The text output also has run violations and joint deviations.
 func TestRunViolationsAreShown(t *testing.T) {
@@ -15,18 +23,17 @@ func TestRunViolationsAreShown(t *testing.T) {
 	joint := &typesv1.JointJudgement{Joint: true, Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Explanation: "not with a, b.", With: []*typesv1.Transition{{From: "s"}}}
 	var p cli.Painter
 	draw := map[string]func(*strings.Builder){
-		"the run violates the specification: it does not": func(b *strings.Builder) {
-			drawStepResult(b, p, stepResultToJSON(&spexv1.StepResponse{Id: "o1", RunViolation: v}))
+		"why   it does not": func(b *strings.Builder) {
+			drawStepResult(b, p, stepResultToJSON(ofOlderServer(&spexv1.StepResponse{Id: "o1", Seq: 3, RunViolation: v})))
 		},
-		"forbidden step": func(b *strings.Builder) {
-			b.WriteString(instanceNote(instanceToJSON(&spexv1.Instance{RunViolation: v})).Text)
+		"conformance  forbidden": func(b *strings.Builder) {
+			drawInstance(b, p, instanceHistoryJSON{instanceJSON: instanceToJSON(ofOlderServer(&spexv1.Instance{RunViolation: v}))}, 0)
 		},
-		"together with others: not with": func(b *strings.Builder) {
-			drawDeviations(b, p, []deviationJSON{deviationToJSON(&spexv1.DeviationInfo{Joint: joint})}, true, false)
+		"not with a, b.": func(b *strings.Builder) {
+			drawDeviations(b, p, []deviationJSON{deviationToJSON(ofOlderServer(&spexv1.DeviationInfo{Joint: joint}))}, true, false)
 		},
 		"run_violation  ": func(b *strings.Builder) {
-			id := uint64(1)
-			drawEvent(b, p, watchJSON{Kind: "run_violation", ID: &id, Transition: &transitionJSON{}, RunViolation: runViolationToJSON(v)})
+			drawEvent(b, p, reportToEvent(client.Report{Report: ofOlderServer(&spexv1.Report{Kind: client.ReportRunViolation, Transition: &typesv1.Transition{}, RunViolation: v})}))
 		},
 	}
 	for want, f := range draw {

@@ -33,7 +33,9 @@ func newSpecApplyCommand(a *cli.App) *cobra.Command {
 		Use:   "apply FILE...",
 		Short: "Apply specifications, or new versions of them",
 		Long: `Apply specifications to the namespace, and new versions of those that changed. The
-command reads and checks all files before it applies the first one. "-" reads standard input.`,
+command reads and checks all files before it applies the first one. "-" reads standard input.
+
+For a new version it shows the transitions that changed, and which acceptances still hold.`,
 		Example: "  spex spec apply order.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -96,12 +98,16 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			Restored:     resp.GetRestored(), PreviousVersion: resp.GetPreviousVersion(),
 			Added: transitionsToJSON(resp.GetAdded()), Removed: transitionsToJSON(resp.GetRemoved()),
 			AddedCount: resp.GetAddedCount(), RemovedCount: resp.GetRemovedCount(), TakenOver: resp.GetTakenOver(),
+			AcceptancesKept: transitionsToJSON(resp.GetAcceptancesKept()), AcceptancesKeptCount: resp.GetAcceptancesKeptCount(),
+			AcceptancesDropped: transitionsToJSON(resp.GetAcceptancesDropped()), AcceptancesDroppedCount: resp.GetAcceptancesDroppedCount(),
 		})
 	}
 	// The output includes what was applied before a failure: it stays applied.
 	err := a.Emit(out, func(w io.Writer, p cli.Painter) {
 		for _, r := range out {
 			drawApplied(w, p, r)
+			drawAcceptances(w, "still accepted", r.AcceptancesKept, r.AcceptancesKeptCount)
+			drawAcceptances(w, "no longer accepted", r.AcceptancesDropped, r.AcceptancesDroppedCount)
 		}
 	})
 	return errors.Join(failure, err)
@@ -131,6 +137,16 @@ func drawApplied(w io.Writer, p cli.Painter, r specAppliedJSON) {
 	}
 	for _, t := range r.Removed {
 		cli.Printf(w, "  - %s\n", showTransition(t.From, t.Action, t.To))
+	}
+}
+
+// drawAcceptances writes what became of acceptances of the previous version. list has the first ones of count.
+func drawAcceptances(w io.Writer, what string, list []transitionJSON, count uint32) {
+	for _, t := range list {
+		cli.Printf(w, "  %s: %s\n", what, t.show())
+	}
+	if more := int(count) - len(list); more > 0 {
+		cli.Printf(w, "  %s: %d more\n", what, more)
 	}
 }
 

@@ -17,8 +17,9 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-const watchLong = `Stream the reports of all shards while things happen: deviations, timeouts, prunes,
-and changes in the life of instances and models.
+const watchLong = `Stream the reports of all shards while things happen: deviations, timeouts, lost steps,
+prunes, and changes in the life of instances and models. A step is shown with its event
+time, its conformance and the explanation.
 
 Every report arrives at least once, in order for each shard. When a server goes away,
 the watch continues at the same place with another address of --addr. With -o json
@@ -132,6 +133,7 @@ func watchReports(ctx context.Context, a *cli.App, c *client.Client, opts client
 		}
 	}
 	seen, shown := 0, newShown()
+	deviations := len(opts.Kinds) == 0 || slices.Contains(opts.Kinds, client.ReportDeviation)
 	for r, err := range c.Watch(ctx, opts) {
 		var gap *client.GapError
 		switch {
@@ -150,7 +152,8 @@ func watchReports(ctx context.Context, a *cli.App, c *client.Client, opts client
 		}
 		cursor = r.Cursor
 		e := reportToEvent(r)
-		if a.Options.Output != cli.OutputJSON && shown.seen(e) {
+		repeats := deviations && r.GetKind() == client.ReportRunViolation && e.AlsoDeviation
+		if a.Options.Output != cli.OutputJSON && (repeats || shown.seen(e)) {
 			continue
 		}
 		if err := writeEvent(a, e); err != nil {
@@ -177,27 +180,31 @@ func failuresText(list []*spexv1.ShardFailure) string {
 
 // watchJSON is one line of watch: a report, or a gap, whose kind is "gap".
 type watchJSON struct {
-	Kind         string            `json:"kind"` // `gap`, or the kind of the report
-	Shard        uint32            `json:"shard"`
-	ID           *uint64           `json:"id"`   // identifies the report within its shard; null for a gap
-	Time         jsonTime          `json:"time"` // the time of its log entry; null for a gap
-	Namespace    string            `json:"namespace"`
-	Spec         string            `json:"spec"`
-	SpecVersion  uint64            `json:"spec_version"`
-	Instance     string            `json:"instance"` // empty for a model; for `joint_deviation`, the first that took the step
-	Incarnation  uint64            `json:"incarnation"`
-	Seq          uint64            `json:"seq"`
-	State        string            `json:"state"`      // the state of the instance at that time
-	Transition   *transitionJSON   `json:"transition"` // for a deviation, the step
-	Judgement    *judgementJSON    `json:"judgement"`  // for a deviation
-	Mode         *string           `json:"mode"`       // for `model_mode`, the new mode of the shard; each shard reports it
-	ModeRevision uint64            `json:"mode_revision"`
-	Deadline     jsonTime          `json:"deadline"`      // for a timeout or prune, the deadline that passed
-	Rejected     bool              `json:"rejected"`      // the error policy rejects the timeout or run violation
-	RunViolation *runViolationJSON `json:"run_violation"` // for `run_violation`
-	Joint        *jointJSON        `json:"joint"`         // for `joint_deviation`
-	Gap          *gapJSON          `json:"gap"`           // for `gap`: reports of the shard that are gone
-	Cursor       string            `json:"cursor"`        // the `--from` that continues here; a gap and a few lines may come again
+	Kind        string          `json:"kind"` // `gap`, or the kind of the report
+	Shard       uint32          `json:"shard"`
+	ID          *uint64         `json:"id"`   // identifies the report within its shard; null for a gap
+	Time        jsonTime        `json:"time"` // the time of its log entry; null for a gap
+	Namespace   string          `json:"namespace"`
+	Spec        string          `json:"spec"`
+	SpecVersion uint64          `json:"spec_version"`
+	Instance    string          `json:"instance"` // empty for a model; for `joint_deviation`, the first that took the step
+	Incarnation uint64          `json:"incarnation"`
+	Seq         uint64          `json:"seq"`
+	State       string          `json:"state"`      // the state of the instance at that time
+	Transition  *transitionJSON `json:"transition"` // for a deviation, the step
+	EventTime   jsonTime        `json:"event_time"`
+	outcomeJSON
+	AlsoDeviation bool              `json:"also_deviation"` // for `run_violation`: the step has a `deviation` report too; skip this one to count steps
+	LossReason    *string           `json:"loss_reason"`    // for `lost_step`, the [reason](#values-that-many-commands-use)
+	Judgement     *judgementJSON    `json:"judgement"`      // for a deviation
+	Mode          *string           `json:"mode"`           // for `model_mode`, the new mode of the shard; each shard reports it
+	ModeRevision  uint64            `json:"mode_revision"`
+	Deadline      jsonTime          `json:"deadline"`      // for a timeout or prune, the deadline that passed
+	Rejected      bool              `json:"rejected"`      // the error policy rejects the timeout or run violation
+	RunViolation  *runViolationJSON `json:"run_violation"` // for `run_violation`
+	Joint         *jointJSON        `json:"joint"`         // for `joint_deviation`
+	Gap           *gapJSON          `json:"gap"`           // for `gap`: reports of the shard that are gone
+	Cursor        string            `json:"cursor"`        // the `--from` that continues here; a gap and a few lines may come again
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed bool `json:"allowed"`
 }
@@ -218,6 +225,7 @@ func reportToEvent(r client.Report) watchJSON {
 		Judgement: judgementToJSON(r.GetJudgement()), ModeRevision: r.GetModeRevision(),
 		Deadline: timeJSON(r.GetDeadline()), Rejected: r.GetRejected(), RunViolation: runViolationToJSON(r.GetRunViolation()),
 		Joint: jointToJSON(r.GetJoint()), Cursor: r.Cursor,
+		outcomeJSON: outcomeToJSON(r), Allowed: r.GetAllowed(), AlsoDeviation: r.GetAlsoDeviation(), EventTime: timeJSON(r.GetEventTime()),
 	}
 	if t := r.GetTransition(); t != nil {
 		j := transitionToJSON(t)
@@ -227,7 +235,9 @@ func reportToEvent(r client.Report) watchJSON {
 		name := modeName(m)
 		out.Mode = &name
 	}
-	out.Allowed = r.GetAllowed() || out.Judgement != nil && out.standing() == standingNew
+	if r.GetKind() == client.ReportLostStep {
+		out.LossReason = new(enumName(r.GetLossReason().String(), "LOSS_REASON_"))
+	}
 	return out
 }
 

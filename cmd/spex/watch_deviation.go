@@ -1,24 +1,25 @@
 package main
 
 import (
+	"fmt"
+
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // newDeviationReader returns a function that turns a report into a deviation for a drill. The function
-// returns false for a step that the specification allows, and for a report that repeats the deviation
-// of an earlier one.
+// returns false for a step that the specification allows, for a consequence of an earlier deviation, and
+// for a report that repeats another one.
 func newDeviationReader() func(client.Report) (drill.Deviation, bool) {
 	shown := newShown()
 	return func(r client.Report) (drill.Deviation, bool) {
 		e := reportToEvent(r)
-		judged := e.Judgement != nil || e.RunViolation != nil
-		if judged && e.standing() == standingNew || shown.seen(e) {
+		if e.Conformance == client.ConformanceNew || e.consequence() || e.AlsoDeviation || shown.seen(e) {
 			return drill.Deviation{}, false
 		}
 		return drill.Deviation{
-			Namespace: e.Namespace, Spec: e.Spec, Instance: e.Instance, Seq: e.Seq, Kind: e.Kind, What: e.describeStep(), Why: e.explain(),
+			Namespace: e.Namespace, Spec: e.Spec, Instance: e.Instance, Seq: e.Seq, Kind: e.Kind, What: e.describeStep(), Why: e.Explanation,
 		}, true
 	}
 }
@@ -30,30 +31,15 @@ func (e watchJSON) describeStep() string {
 		return "still in " + e.State
 	case e.Transition == nil:
 		return e.Kind
+	case e.Kind == kindName(client.ReportLostStep):
+		return showUnapplied(e.Transition.Action, e.Transition.To) + "  lost"
 	}
-	step := showTransition(e.Transition.From, e.Transition.Action, e.Transition.To)
+	step := e.Transition.show() + "  " + conformanceCell(e.Conformance).Text
 	switch {
-	case e.Judgement != nil || e.RunViolation != nil:
-		verdict := ""
-		if e.Judgement != nil {
-			verdict = e.Judgement.Verdict
-		}
-		return step + "  " + e.standing().cell(verdict).Text
+	case e.consequence():
+		return fmt.Sprintf("%s as a consequence of #%d", step, e.Origin.Seq)
 	case e.Joint != nil:
-		return step + "  forbidden together with others"
+		return step + " together with others"
 	}
-	return step + "  " + e.Kind
-}
-
-// explain returns the explanation of the server, or "".
-func (e watchJSON) explain() string {
-	switch {
-	case e.Judgement != nil:
-		return showWhy(e.Judgement.Reason, e.Judgement.Explanation)
-	case e.RunViolation != nil:
-		return e.RunViolation.Explanation
-	case e.Joint != nil:
-		return e.Joint.Explanation
-	}
-	return ""
+	return step
 }

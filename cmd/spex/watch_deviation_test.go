@@ -21,12 +21,14 @@ func TestDeviationReader(t *testing.T) {
 		// New, and allowed.
 		{Seq: 2, Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Allowed: true, Judgement: &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT}},
 		{Seq: 3, Kind: typesv1.ReportKind_REPORT_KIND_TIMEOUT, State: "paid"},
+		{Seq: 4, Kind: client.ReportDeviation, Conformance: "forbidden", Origin: &typesv1.Origin{Seq: 1, Deviates: true}},
+		{Seq: 5, Kind: client.ReportRunViolation, Conformance: "forbidden", AlsoDeviation: true},
 	} {
 		r.Shard, r.Namespace, r.Spec, r.Instance = 1, "shop", "order", "o-1"
 		if r.State == "" {
 			r.Transition = &typesv1.Transition{From: "paid", Action: "pay", To: "paid"}
 		}
-		if d, ok := read(client.Report{Report: r}); ok {
+		if d, ok := read(client.Report{Report: ofOlderServer(r)}); ok {
 			got = append(got, d.Instance+" "+d.What+": "+d.Why)
 		}
 	}

@@ -103,7 +103,7 @@ func TestWatchForPeople(t *testing.T) {
 	_, addr := startFakeWatch(t, watchedReports()...)
 	status, out, errs := runWatch(context.Background(), addr, "--limit", "3")
 	want := `2026-01-02 03:04:05Z  2/7  deviation    orders  o-1#3  new --[skip]-> paid  forbidden
-    ACTION_NOT_IN_SPEC: Why.
+    Why.
 2026-01-02 03:04:05Z  1/3  timeout      orders  o-2#1  still in new, due 2026-01-02 03:04:05Z
 2026-01-02 03:04:05Z  1/10  model_mode   orders  version 1 is sealed, revision 2
 `
@@ -257,7 +257,7 @@ func TestWatchShowsAStepOnce(t *testing.T) {
 	want := `2026-01-02 03:04:05Z  2/7  run_violation  orders  o-1#3  new --[skip]-> paid  forbidden
     Specification "orders" does not allow "skip".
 2026-01-02 03:04:05Z  2/9  deviation    orders  o-1#4  new --[skip]-> paid  forbidden
-    ACTION_NOT_IN_SPEC: Why.
+    Why.
 `
 	if status != cli.ExitOK || out != want {
 		t.Errorf("status %d, got\n%swant\n%s", status, out, want)

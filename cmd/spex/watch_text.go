@@ -32,8 +32,8 @@ type stepOf struct {
 func newShown() *shown { return &shown{models: modelChanges{}, steps: map[stepOf]bool{}} }
 
 // seen reports whether the watch has already shown what an event is about, and remembers the event if
-// not. A forbidden step is reported twice: as a run violation when it is stored, and as a deviation
-// when it is judged.
+// not. Older servers report a forbidden step as a run violation and as a deviation, without
+// also_deviation.
 func (s *shown) seen(e watchJSON) bool {
 	if e.Judgement == nil && e.RunViolation == nil {
 		return s.models.seen(e)
@@ -72,30 +72,17 @@ func (c modelChanges) seen(e watchJSON) bool {
 	return false
 }
 
-func (e watchJSON) standing() standing {
-	verdict := verdictNotEquivalent
-	if e.Judgement != nil {
-		verdict = e.Judgement.Verdict
-	}
-	return standingOfJudged(verdict, e.Allowed, e.Judgement, e.RunViolation)
-}
-
 // drawEvent writes a report as text: one line, and the explanation below it.
 func drawEvent(w io.Writer, p cli.Painter, e watchJSON) {
 	what := e.State
 	style := cli.Faint
 	switch {
-	case e.Judgement != nil && e.Transition != nil:
-		c := e.standing().cell(e.Judgement.Verdict)
-		what, style = showTransition(e.Transition.From, e.Transition.Action, e.Transition.To)+"  "+c.Text, c.Style
-	case e.RunViolation != nil && e.Transition != nil:
-		what, style = showTransition(e.Transition.From, e.Transition.Action, e.Transition.To)+"  "+string(standingForbidden), cli.Bad
-	case e.Joint != nil && e.Transition != nil:
-		what, style = showTransition(e.Transition.From, e.Transition.Action, e.Transition.To)+"  not equivalent together with others", cli.Bad
+	case e.Conformance != "":
+		what, style = e.describeStep(), conformanceCell(e.Conformance).Style
 	case e.Kind == "timeout":
 		what, style = fmt.Sprintf("still in %s, due %s", e.State, cli.ShowSecond(time.Time(e.Deadline))), cli.Warn
 	case e.Kind == "lost_step" && e.Transition != nil:
-		what, style = fmt.Sprintf("%s waited until %s for the steps that it follows from, and belongs to no instance", e.Transition.Action, cli.ShowSecond(time.Time(e.Deadline))), cli.Bad
+		what, style = e.describeStep(), cli.Bad
 	case e.Mode != nil:
 		what = fmt.Sprintf("version %d is %s, revision %d", e.SpecVersion, *e.Mode, e.ModeRevision)
 	case e.State != "":
@@ -103,28 +90,24 @@ func drawEvent(w io.Writer, p cli.Painter, e watchJSON) {
 	}
 	about := e.Spec
 	if e.Instance != "" {
-		about += "  " + fmt.Sprintf("%s#%d", e.Instance, e.Seq)
+		about += "  " + e.Instance
+		if e.Kind != "lost_step" { // a lost step has no number
+			about += fmt.Sprintf("#%d", e.Seq)
+		}
 	}
 	const indent = "    "
 	place, kind, about, what := fmt.Sprintf("%d/%d", e.Shard, *e.ID), fmt.Sprintf("%-11s", e.Kind), termtext.Visible(about), termtext.Visible(what)
-	begin, between := cli.ShowSecond(time.Time(e.Time)), cli.Painted("  ")
+	begin, between := cli.ShowSecond(happened(e.EventTime, e.Time)), cli.Painted("  ")
 	if p.Width > 0 && cli.Columns(begin+place+kind+about+what)+4*len(between) > p.Width {
 		between = "\n" + indent
 	}
 	cli.Printf(w, "%s  %s  %s  %s%s%s\n", begin, p.Paint(cli.Faint, place), p.Paint(style, kind), about, between, what)
-	why := ""
-	switch {
-	case e.Judgement != nil:
-		why = showWhy(e.Judgement.Reason, e.Judgement.Explanation)
-	case e.RunViolation != nil:
-		why = e.RunViolation.Explanation
-	case e.Joint != nil:
-		why = e.Joint.Explanation
-	}
-	if why == "" {
-		return
-	}
-	for line := range strings.SplitSeq(cli.Fold(why, indent, "", p.Width), "\n") {
-		cli.Printf(w, "%s%s\n", indent, p.Paint(cli.Faint, strings.TrimPrefix(line, indent)))
+	for _, note := range []string{e.Explanation, showArrival(e.EventTime, e.Time)} {
+		if note == "" {
+			continue
+		}
+		for line := range strings.SplitSeq(cli.Fold(note, indent, "", p.Width), "\n") {
+			cli.Printf(w, "%s%s\n", indent, p.Paint(cli.Faint, strings.TrimPrefix(line, indent)))
+		}
 	}
 }

@@ -57,7 +57,7 @@ func TestPythonExample(t *testing.T) {
 		}
 		t.Logf("took %v:\n%s", time.Since(begin).Round(time.Millisecond), text.String())
 		want := []string{
-			"2 checkout -> pending VERDICT_OK", "5 deliver -> delivered VERDICT_OK", "2 pay -> paid VERDICT_DEVIATION_NOT_EQUIVALENT",
+			"2 checkout -> pending ok", "5 deliver -> delivered ok", "2 pay -> paid forbidden",
 			`specification "order" allows only "checkout"`, "deviation: cart pay paid seen " + string(rune('1'+i)) + " times",
 		}
 		for _, w := range want {
@@ -67,7 +67,7 @@ func TestPythonExample(t *testing.T) {
 		}
 	}
 	text, err := exec.CommandContext(ctx, "python3", "../../docs/examples/python/chain_example.py", urls[1]).CombinedOutput()
-	for _, want := range []string{"ship waits for payment-", "pay waits for cart-", "checkout is step 2", "4 ship -> shipped VERDICT_OK"} {
+	for _, want := range []string{"ship waits for payment-", "pay waits for cart-", "checkout is step 2", "4 ship -> shipped ok"} {
 		if err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("steps in the wrong order: %v, the output lacks %q:\n%s", err, want, text)
 		}

@@ -1,12 +1,14 @@
 package look
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -25,19 +27,63 @@ type DeviationJSON struct {
 	From           string           `json:"from"`
 	Action         string           `json:"action"`
 	To             string           `json:"to"`
+	Conformance    string           `json:"conformance"`
 	Explanation    string           `json:"explanation"`
-	AllowedActions []string         `json:"allowed_actions"` // what the specification allows instead
-	Count          uint64           `json:"count"`           // how often instances took the step
-	FirstTime      time.Time        `json:"first_time"`
-	LastTime       time.Time        `json:"last_time"`
+	AllowedActions []string         `json:"allowed_actions"`  // what the specification allows instead
+	Count          uint64           `json:"count"`            // how often instances took the step
+	FirstTime      time.Time        `json:"first_time"`       // when the cluster received the first step, by event time
+	LastTime       time.Time        `json:"last_time"`        // the same for the last step
+	FirstEventTime *time.Time       `json:"first_event_time"` // when the first step happened, according to its sender
+	LastEventTime  *time.Time       `json:"last_event_time"`  // the same for the last step
+	LastStoredTime time.Time        `json:"last_stored_time"`
+	Consequences   ConsequencesJSON `json:"consequences"`
 	Occurrences    []OccurrenceJSON `json:"occurrences"` // the newest of these steps
 }
 
 // OccurrenceJSON is a step that deviated.
 type OccurrenceJSON struct {
-	Instance string    `json:"instance"`
-	Seq      uint64    `json:"seq"`
-	Time     time.Time `json:"time"` // when the step was stored
+	Instance  string     `json:"instance"`
+	Seq       uint64     `json:"seq"`
+	Time      time.Time  `json:"time"` // when the step was stored
+	EventTime *time.Time `json:"event_time"`
+}
+
+// ConsequencesJSON counts the forbidden steps whose origin is one deviation.
+type ConsequencesJSON struct {
+	Count    uint64        `json:"count"`    // their number
+	Examples []exampleJSON `json:"examples"` // up to five of their transitions
+}
+
+type exampleJSON struct {
+	From   string `json:"from"`
+	Action string `json:"action"`
+	To     string `json:"to"`
+}
+
+// Consequences converts the consequences of a deviation.
+func Consequences(d *spexv1.DeviationInfo) ConsequencesJSON {
+	c := d.GetConsequences()
+	return ConsequencesJSON{Count: c.GetCount(), Examples: cli.MapSlice(c.GetExamples(), func(t *typesv1.Transition) exampleJSON {
+		return exampleJSON{t.GetFrom(), t.GetAction(), t.GetTo()}
+	})}
+}
+
+// String returns the count and the examples as one line.
+func (c ConsequencesJSON) String() string {
+	steps := cli.MapSlice(c.Examples, func(e exampleJSON) string { return model.Transition(e).String() })
+	return "it led to " + cli.Plural(c.Count, "more forbidden step") + ", such as " + strings.Join(steps, "; ")
+}
+
+func optionalTime(t *timestamppb.Timestamp) *time.Time {
+	if t == nil {
+		return nil
+	}
+	return new(t.AsTime())
+}
+
+// showHappened writes when a step happened, or when it was stored if its program gave no time.
+func showHappened(event *time.Time, stored time.Time) string {
+	return cli.ShowSecond(*cmp.Or(event, &stored))
 }
 
 // NewDeviationCommand returns the command spex model deviation. parse reads a transition.
@@ -95,25 +141,30 @@ func deviationJSON(d *spexv1.DeviationInfo) DeviationJSON {
 	return DeviationJSON{
 		Spec: d.GetSpec(), SpecVersion: d.GetSpecVersion(), From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo(), Explanation: d.GetExplanation(),
 		AllowedActions: append([]string{}, d.GetAllowedActions()...), Count: d.GetCount(), FirstTime: d.GetFirstTime().AsTime(), LastTime: d.GetLastTime().AsTime(),
+		FirstEventTime: optionalTime(d.GetFirstEventTime()), LastEventTime: optionalTime(d.GetLastEventTime()), LastStoredTime: d.GetLastStoredTime().AsTime(),
+		Conformance: d.GetConformance(), Consequences: Consequences(d),
 		Occurrences: cli.MapSlice(d.GetOccurrences(), func(o *spexv1.Occurrence) OccurrenceJSON {
-			return OccurrenceJSON{Instance: o.GetInstance(), Seq: o.GetSeq(), Time: o.GetTime().AsTime()}
+			return OccurrenceJSON{Instance: o.GetInstance(), Seq: o.GetSeq(), Time: o.GetTime().AsTime(), EventTime: optionalTime(o.GetEventTime())}
 		}),
 	}
 }
 
 func drawDeviation(w io.Writer, p cli.Painter, d DeviationJSON) {
-	cli.Println(w, d.Explanation)
+	cli.Printf(w, "%s: %s\n", d.Conformance, d.Explanation)
 	if len(d.AllowedActions) > 0 {
 		cli.Printf(w, "allowed instead: %s\n", strings.Join(d.AllowedActions, ", "))
 	}
-	cli.Printf(w, "%s since %s\n\n", cli.Plural(d.Count, "time"), cli.ShowSecond(d.FirstTime))
+	if d.Consequences.Count > 0 {
+		cli.Println(w, d.Consequences.String())
+	}
+	cli.Printf(w, "%s since %s\n\n", cli.Plural(d.Count, "time"), showHappened(d.FirstEventTime, d.FirstTime))
 	if len(d.Occurrences) == 0 {
 		cli.Println(w, "The cluster no longer has reports of the instances.")
 		return
 	}
 	table := cli.NewTable("INSTANCE", "STEP", "TIME")
 	for _, o := range d.Occurrences {
-		table.Row(o.Instance, o.Seq, cli.ShowSecond(o.Time))
+		table.Row(o.Instance, o.Seq, showHappened(o.EventTime, o.Time))
 	}
 	table.Write(w, p)
 }

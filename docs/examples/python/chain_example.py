@@ -49,4 +49,4 @@ call("POST", "/instances", {"spec": "order", "id": order, "request_id": "begin"}
 report(order, "checkout", cart, follow("user=ann", order, "begin"))
 
 for step in call("GET", "/instances/" + quote(order, safe="") + "/history")["steps"]:
-    print(step["seq"], step["action"], "->", step["state"], step["verdict"])
+    print(step["seq"], step["action"], "->", step["state"], step["conformance"])

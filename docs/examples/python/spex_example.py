@@ -46,9 +46,9 @@ def run(order, steps):
     for seq, (action, state) in enumerate(steps, start=2):
         step = {"action": action, "to_state": state, "expected_seq": seq, "request_id": request_id()}
         answer = call("POST", "/instances/" + urllib.parse.quote(order, safe="") + "/transitions", step)
-        print(order, seq, action, "->", state, answer["verdict"])
-        if answer["judgement"]:
-            print("   ", answer["judgement"]["explanation"])
+        print(order, seq, action, "->", state, answer["conformance"])
+        if answer["explanation"]:
+            print("   ", answer["explanation"])
 
 
 with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "order.yaml"), "rb") as specification:
