@@ -35,8 +35,9 @@ func runTwins(t testing.TB, f *fixture, seed int, occurred map[string]int) []*le
 		l.must(err)
 	}
 	before := w.report(w.plain, "-", runs)
+	// Accepting a correct transition teaches the model something, which may show other steps to be wrong.
 	forbidden := slices.DeleteFunc(slices.Concat(before...), func(s *client.Step) bool {
-		return s.GetConformance() != "forbidden" || s.GetOrigin() != nil
+		return s.GetConformance() != "forbidden" || s.GetOrigin() != nil || byRunOnly(s)
 	})
 	if len(forbidden) == 0 {
 		return []*ledger{w.plain}
@@ -49,6 +50,9 @@ func runTwins(t testing.TB, f *fixture, seed int, occurred map[string]int) []*le
 	}
 	return []*ledger{w.plain, w.forced}
 }
+
+// byRunOnly reports whether a step is forbidden only because of the steps before it.
+func byRunOnly(s *client.Step) bool { return s.GetJudgement().GetReason() == "RUN_VIOLATION" }
 
 func (w *twins) walks(n int, faulty bool) (runs [][]move) {
 	for range n {
@@ -109,7 +113,6 @@ func (w *twins) checkRun(steps []*client.Step, about string) {
 func (w *twins) compare(before, after []*client.Step, about string) {
 	allowed := func(s *client.Step) bool { return s.GetConformance() == "ok" || s.GetConformance() == "new" }
 	forbidden := func(s *client.Step) bool { return s.GetConformance() == "forbidden" }
-	byRunOnly := func(s *client.Step) bool { return s.GetJudgement().GetReason() == "RUN_VIOLATION" }
 	behind := false
 	for i, a := range after {
 		var problem string

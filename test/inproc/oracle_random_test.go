@@ -65,6 +65,8 @@ func (d dice) revise(old *rulebook) *rulebook {
 		}
 		r.parts = append(r.parts, withMove(list, d.move(p, d.IntN(2), d.IntN(4))))
 	}
+	// What the new version allows needs no acceptance.
+	maps.DeleteFunc(r.accepted, func(m move, _ time.Time) bool { return slices.Contains(r.targets(m.from, m.action), m.to) })
 	return r
 }
 

@@ -159,7 +159,8 @@ func (l *ledger) checkSurfaces() {
 }
 
 func (l *ledger) checkResponse(id string, r *client.StepResponse) {
-	if field := contradiction(r); field != "" {
+	// A new step may lead to a forced transition that the model did not reach, and so end its equivalence.
+	if field := contradiction(r); field != "" && (field != "baseline_equivalent" || len(l.accepted) == 0) {
 		l.failf("%s: %s contradicts the conformance\n%v", id, field, r)
 	}
 	if r.GetHeld() != nil {
@@ -248,8 +249,8 @@ func (l *ledger) checkReports() {
 			continue
 		}
 		s := l.histories[r.GetInstance()][r.GetSeq()-1]
-		if r.GetConformance() != s.GetConformance() || r.GetAllowed() != s.GetAllowed() || !proto.Equal(r.GetOrigin(), s.GetOrigin()) ||
-			!r.GetAlsoDeviation() && r.GetExplanation() != s.GetExplanation() {
+		if r.GetConformance() != s.GetConformance() || r.GetAllowed() != s.GetAllowed() ||
+			!r.GetAlsoDeviation() && (r.GetExplanation() != s.GetExplanation() || !proto.Equal(r.GetOrigin(), s.GetOrigin())) {
 			l.failf("%s: report and history differ\n%v\n%v", r.GetInstance(), r.Report, s)
 		}
 		if !r.GetAlsoDeviation() {

@@ -22,7 +22,7 @@ type rulebook struct {
 	parts [][]move
 	// accepted has the end of each acceptance, or the zero time.
 	accepted map[move]time.Time
-	// seen is nil until the model is sealed. Then it has the steps before the seal.
+	// seen is nil until the model is sealed. Then it has the steps before the seal: true if this version allowed them.
 	seen map[move]bool
 }
 
@@ -131,9 +131,12 @@ func (r *rulebook) enables(state, action string) bool {
 	return len(r.delayed(state, action))+len(r.acceptedTargets(state, action)) > 0
 }
 
-// resemblesSeen reports whether unreported steps leave it open if a step was seen before the seal.
+// resemblesSeen reports whether unreported steps or other versions leave it open if a step was seen before the seal.
 func (r *rulebook) resemblesSeen(m move) bool {
-	for seen := range r.seen {
+	for seen, here := range r.seen {
+		if !here && seen.action == m.action {
+			return true
+		}
 		for _, from := range r.reach([]string{seen.from}, internalAction) {
 			if seen.action != m.action || !slices.Contains(r.reach([]string{m.from}, internalAction), from) {
 				continue
@@ -171,7 +174,7 @@ func (r *rulebook) judge(m move) (conformance, rule string) {
 	case !begins && len(r.parts) > 1 && !slices.Contains(r.reach([]string{r.initial()}, r.actions()...), m.from):
 		return "new", "unreachable combination"
 	case r.seen != nil && !r.seen[m] && r.resemblesSeen(m):
-		return "ok or new", "seen but for internal steps"
+		return "ok or new", "perhaps seen before the seal"
 	case r.seen != nil && !r.seen[m]:
 		return "new", "not seen before the seal"
 	case !specified:
@@ -200,25 +203,24 @@ func (r *rulebook) choices(state, action string) []string {
 }
 
 // strayTarget returns where a forbidden step without a state goes. The parts that can take the action do so. If none
-// can, each goes where the action always leads.
+// can, each goes where the action always leads. Nothing moves if a part has a choice.
 func (r *rulebook) strayTarget(state, action string) string {
-	names, taken := strings.Split(state, ", "), false
+	names, possible := strings.Split(state, ", "), false
 	for i := range r.parts {
-		own := r.movePart(i, action, state)
-		if taken = taken || len(own) > 0; len(own) == 1 {
-			names[i] = strings.Split(own[0], ", ")[i]
-		}
+		possible = possible || len(r.movePart(i, action, state)) > 0
 	}
 	for i, p := range r.parts {
-		var anywhere []string
+		var targets []string
 		changes := false
 		for _, m := range p {
-			if m.action == action {
-				anywhere, changes = append(anywhere, m.to), changes || m.from != m.to
+			if m.action == action && (!possible || m.from == names[i]) {
+				targets, changes = append(targets, m.to), changes || m.from != m.to
 			}
 		}
-		if !taken && changes && len(distinct(anywhere)) == 1 {
-			names[i] = anywhere[0]
+		if changes && len(distinct(targets)) > 1 {
+			return state
+		} else if changes {
+			names[i] = targets[0]
 		}
 	}
 	return strings.Join(names, ", ")

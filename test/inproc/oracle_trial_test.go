@@ -73,8 +73,12 @@ func (tr *trial) review(last bool) {
 		_, err := tr.m.SealModel(tr.Context(), tr.spec)
 		tr.must(err)
 		tr.current.seen = map[move]bool{}
-		for _, s := range tr.stored() {
-			tr.current.seen[s.move] = true
+		for _, o := range tr.runs {
+			for _, s := range o.steps {
+				if o.rules != tr.current || s.conformance != "forbidden" || s.rule == "not enabled after its cause" {
+					tr.current.seen[s.move] = tr.current.seen[s.move] || o.rules == tr.current && s.conformance != "forbidden"
+				}
+			}
 		}
 	case tr.current != tr.versions[0] && tr.oneIn(2):
 		tr.apply(tr.versions[0])
