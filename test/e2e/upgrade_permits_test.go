@@ -33,7 +33,7 @@ const (
 type permits struct {
 	t *testing.T
 	c *client.Client
-	// level is the feature level before the upgrade. Level 3 brought "model: specification" and held steps.
+	// level is the feature level before the upgrade. Level 3 brought "model: specification", held steps and free request ids.
 	level uint32
 	// responses has the first response to each step, by instance.
 	responses map[string][]*client.StepResponse
@@ -96,7 +96,10 @@ func (p *permits) run(steps string) (last *client.StepResponse) {
 	for text := range strings.SplitSeq(steps, "; ") {
 		text, cause, follows := strings.Cut(text, " after ")
 		action, state, _ := strings.Cut(text, " ")
-		opts := []client.StepOption{client.WithRequestID(action), client.WithEventTime(time.Now().AddDate(0, 0, -len(p.responses)))}
+		opts := []client.StepOption{client.WithEventTime(time.Now().AddDate(0, 0, -len(p.responses)))}
+		if p.level >= 3 {
+			opts = append(opts, client.WithRequestID(action))
+		}
 		if follows {
 			opts = append(opts, client.WithAfter(cause))
 		}
