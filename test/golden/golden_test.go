@@ -28,6 +28,8 @@ type seen struct {
 	// At is when the last question was asked.
 	At      time.Time      `json:"at"`
 	Answers map[string]any `json:"answers"`
+	// Level is the feature level of the first release; 0 in data from before lookupLevel.
+	Level int `json:"level"`
 }
 
 // ask performs a call. Answers that are not JSON are returned as text.
@@ -101,10 +103,10 @@ func TestOpensReleasedData(t *testing.T) {
 			if restored {
 				restore(t, s, filepath.Join(dir, "backup"))
 			}
-			if len(before.Answers) != len(questions()) {
-				t.Errorf("%d answers are known to %d questions", len(before.Answers), len(questions()))
+			if len(before.Answers) != len(questions(before.Level)) {
+				t.Errorf("%d answers are known to %d questions", len(before.Answers), len(questions(before.Level)))
 			}
-			for _, c := range questions() {
+			for _, c := range questions(before.Level) {
 				_, now, err := ask(s.HTTPAddr(), c)
 				if err != nil {
 					t.Fatal(err)

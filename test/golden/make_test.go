@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/freeport"
 )
 
@@ -33,13 +34,18 @@ func TestMake(t *testing.T) {
 		name, program, _ := strings.Cut(part, "=")
 		names = append(names, name)
 		client, address, kill := run(t, program, data)
+		if len(names) == 1 {
+			if last.Level = levelOf(t, client); last.Level >= lookupLevel {
+				todo = append(lookupStory(), todo...)
+			}
+		}
 		for _, c := range todo {
 			if status, answer, err := ask(address, c); err != nil || status != http.StatusOK {
 				t.Fatalf("%s: %s %s: %d, %v, %v", name, c.method, c.path, status, answer, err)
 			}
 		}
 		todo = []call{{"POST", "/v1/namespaces/default/instances", fmt.Sprintf(`{"spec": "order", "id": "after %s"}`, name)}}
-		for _, c := range questions() {
+		for _, c := range questions(last.Level) {
 			_, answer, err := ask(address, c)
 			if err != nil {
 				t.Fatal(err)
@@ -68,6 +74,21 @@ func TestMake(t *testing.T) {
 	if _, err := os.Stat(saved); err == nil {
 		pack(t, saved, filepath.Join(dir, "backup.tar.gz"))
 	}
+}
+
+// levelOf returns the highest feature level that a server supports.
+func levelOf(t *testing.T, address string) int {
+	t.Helper()
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{address}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	version, err := c.Version(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return int(version.GetFeatureLevel())
 }
 
 // run starts a server on the data, and returns its addresses for clients and for HTTP when it is ready.

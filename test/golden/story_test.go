@@ -85,9 +85,46 @@ func story() []call {
 	return list
 }
 
-// questions are the calls whose answers later releases must repeat.
-func questions() []call {
+const (
+	// lookupLevel is the feature level that lookupStory needs.
+	lookupLevel = 5
+	lab         = "/v1/namespaces/lab/"
+	sample      = `name: sample
+model: specification
+transitions:
+  - {from: taken, action: label, to: labelled}
+  - {from: labelled, action: test, to: positive}
+  - {from: labelled, action: test, to: negative}
+`
+)
+
+// lookupStory stores an acceptance that has carried over, a deviation with a consequence, and a lost step.
+func lookupStory() []call {
+	list := []call{
+		{"POST", lab + "specifications", sample},
+		{"POST", lab + "models/sample/accept", `{"transitions": [{"from": "taken", "action": "test", "to": "positive"}], "owner": "ann", "reason": "urgent", "force": true}`},
+		{"POST", lab + "specifications", sample + "history_limit: 50\n"},
+	}
+	run := func(id string, steps ...string) {
+		list = append(list, call{"POST", lab + "instances", fmt.Sprintf(`{"spec": "sample", "id": %q}`, id)})
+		for _, body := range steps {
+			list = append(list, call{"POST", lab + "instances/" + id + "/transitions", body})
+		}
+	}
+	run("urgent", `{"action": "test", "to_state": "positive"}`)
+	run("astray", `{"action": "label", "to_state": "labeled", "event_time": "2020-02-02T00:00:00Z"}`, `{"action": "test", "to_state": "negative"}`)
+	run("lost", `{"action": "test", "request_id": "test", "after": ["label"]}`, `{"action": "label", "request_id": "label"}`)
+	return list
+}
+
+// questions are the calls whose answers later releases must repeat, about data that began at a feature level.
+func questions(level int) []call {
 	var list []call
+	if level >= lookupLevel {
+		for _, path := range []string{"deviations", "instances", "models/sample", "instances/astray/history", "instances/lost/history", "instances/urgent/history"} {
+			list = append(list, call{"GET", lab + path, ""})
+		}
+	}
 	for _, space := range []string{"default", "shop"} {
 		for _, path := range []string{"specifications", "models", "instances?page_size=100", "deviations"} {
 			list = append(list, call{"GET", "/v1/namespaces/" + space + "/" + path, ""})
