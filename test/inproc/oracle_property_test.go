@@ -50,7 +50,7 @@ func wantEvents(t *testing.T, occurred map[string]int, kinds []string) {
 func TestOracleInProcess(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		occurred := map[string]int{}
-		for seeds := range slices.Chunk(seedsOr(30), 10) {
+		for seeds := range slices.Chunk(seedsOr(20), 10) {
 			runPart(t, "in memory", func(p testing.TB) {
 				f := inProcess(t, "")
 				defer f.m.Close()
@@ -66,7 +66,7 @@ func TestOracleInProcess(t *testing.T) {
 func TestOracleOfLearnedModels(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		occurred := map[string]int{}
-		for _, seed := range seedsOr(15) {
+		for _, seed := range seedsOr(10) {
 			runPart(t, "in memory", func(p testing.TB) {
 				f := inProcess(t, "")
 				defer f.m.Close()

@@ -22,8 +22,10 @@ type rulebook struct {
 	parts [][]move
 	// accepted has the end of each acceptance, or the zero time.
 	accepted map[move]time.Time
-	// seen is nil until the model is sealed. Then it has the steps before the seal: true if this version allowed them.
+	// seen is nil until the model is sealed. Then it has the allowed steps of this version before the seal.
 	seen map[move]bool
+	// perhapsSeen has the actions of steps before the seal that were judged in another version or state.
+	perhapsSeen []string
 }
 
 func distinct(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
@@ -133,10 +135,10 @@ func (r *rulebook) enables(state, action string) bool {
 
 // resemblesSeen reports whether unreported steps or other versions leave it open if a step was seen before the seal.
 func (r *rulebook) resemblesSeen(m move) bool {
-	for seen, here := range r.seen {
-		if !here && seen.action == m.action {
-			return true
-		}
+	if slices.Contains(r.perhapsSeen, m.action) {
+		return true
+	}
+	for seen := range r.seen {
 		for _, from := range r.reach([]string{seen.from}, internalAction) {
 			if seen.action != m.action || !slices.Contains(r.reach([]string{m.from}, internalAction), from) {
 				continue

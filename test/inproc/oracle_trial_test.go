@@ -75,8 +75,10 @@ func (tr *trial) review(last bool) {
 		tr.current.seen = map[move]bool{}
 		for _, o := range tr.runs {
 			for _, s := range o.steps {
-				if o.rules != tr.current || s.conformance != "forbidden" || s.rule == "not enabled after its cause" {
-					tr.current.seen[s.move] = tr.current.seen[s.move] || o.rules == tr.current && s.conformance != "forbidden"
+				if o.rules != tr.current || s.rule == "not enabled after its cause" {
+					tr.current.perhapsSeen = append(tr.current.perhapsSeen, s.action)
+				} else if s.conformance != "forbidden" {
+					tr.current.seen[s.move] = true
 				}
 			}
 		}
