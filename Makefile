@@ -34,6 +34,7 @@ generate: ## generate the protobuf code
 
 docs: ## generate the reference of the commands
 	go run ./cmd/spex docs docs/cli
+	go test ./cmd/spex -run TestJSONReference -update
 
 tidy: ## tidy both modules
 	go mod tidy

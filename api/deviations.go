@@ -267,6 +267,14 @@ func MergeOverflow(answers []*spexv1.ListDeviationsResponse) (list []*spexv1.Dev
 	return list
 }
 
+// SetOverflow adds the overflow to a response that is otherwise complete. It also marks the response as truncated,
+// for callers that do not know the field.
+func SetOverflow(resp *spexv1.ListDeviationsResponse, overflow []*spexv1.DeviationOverflow) {
+	if len(overflow) > 0 {
+		resp.Overflow, resp.OnlyOverflow, resp.Truncated = overflow, !resp.Truncated, true
+	}
+}
+
 // sortDeviations sorts by an order, then by tie, then by name.
 func sortDeviations(list []*spexv1.DeviationInfo, order spexv1.DeviationOrder, tie func(a, b *spexv1.DeviationInfo) int) {
 	first := func(a, b *spexv1.DeviationInfo) int { return -cmp.Compare(a.GetCount(), b.GetCount()) }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -177,5 +178,29 @@ func TestSortDeviations(t *testing.T) {
 	}
 	if want := "2 z 9 z, 1 a 1 x, 1 a 1 y, 1 a 2 x, 1 b 1 x"; strings.Join(got, ", ") != want {
 		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
+func TestOverflowAddsUpAndHidesNoCut(t *testing.T) {
+	of := func(version, steps uint64) *spexv1.ListDeviationsResponse {
+		return &spexv1.ListDeviationsResponse{Overflow: []*spexv1.DeviationOverflow{{Spec: "s", SpecVersion: version, Steps: steps, ForbiddenSteps: 1}}}
+	}
+	for _, cut := range []bool{false, true} {
+		resp := &spexv1.ListDeviationsResponse{Truncated: cut}
+		SetOverflow(resp, MergeOverflow([]*spexv1.ListDeviationsResponse{of(2, 5), nil, of(1, 3), of(2, 7)}))
+		if o := resp.Overflow; len(o) != 2 || o[1].Steps != 12 || o[1].ForbiddenSteps != 2 || !resp.Truncated || resp.OnlyOverflow == cut {
+			t.Errorf("cut %t: got %v", cut, resp)
+		}
+	}
+}
+
+// TestACutListKeepsTheLatestBug: among equally rare deviations, the limit drops harmless and old ones.
+func TestACutListKeepsTheLatestBug(t *testing.T) {
+	var list []*spexv1.DeviationInfo
+	for i, c := range []string{conformance.Forbidden, conformance.Forbidden, conformance.New} {
+		list = append(list, &spexv1.DeviationInfo{Spec: fmt.Sprint(i), Count: 1, Conformance: c, LastStoredTime: timestampOf(int64(i + 1))})
+	}
+	if got := SelectDeviations(list, &spexv1.ListDeviationsRequest{Limit: 1}); got[0] != list[1] {
+		t.Errorf("got %v", got)
 	}
 }

@@ -76,10 +76,9 @@ func TestLearnedTransitionsAreNotLost(t *testing.T) {
 
 // TestAwaitedVerdictIsJudgedAgain restores a step without a verdict.
 func TestAwaitedVerdictIsJudgedAgain(t *testing.T) {
-	old := newMachines(t, 2, start)
+	old := machinesOfLevel(t, 2, start, fsm.LevelLookup-1) // the last level at which such a step awaits a verdict
 	spec := old.introduce("order", true)
 	old.begin(spec, "i", "init")
-	old.level = fsm.LevelLookup - 1 // the last level at which such a step awaits a verdict
 	old.step("i", "jump", "z", "r1")
 	dir := Dir(t.TempDir())
 	next := newMachines(t, 3, start)

@@ -19,6 +19,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
+	"github.com/spexio/spex/spec"
 )
 
 // machines is a cluster without Raft: its logs have one reader.
@@ -31,7 +32,7 @@ type machines struct {
 	now     time.Time
 	// failAfter is after how many steps a restore breaks off; 0 means never.
 	failAfter int
-	// level is the feature level of the next entries.
+	// level is the feature level of the cluster.
 	level uint32
 }
 

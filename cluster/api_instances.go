@@ -282,11 +282,12 @@ func (n *Node) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsReq
 		return !limits.Allow(req.GetNamespace(), spec) || n.catalog.machine.Deleted(fsm.SpecKey{Namespace: req.GetNamespace(), Name: spec, Version: version})
 	}
 	found = slices.DeleteFunc(found, func(d *spexv1.DeviationInfo) bool { return hidden(d.GetSpec(), d.GetSpecVersion()) })
-	resp.Overflow = slices.DeleteFunc(api.MergeOverflow(answers), func(o *spexv1.DeviationOverflow) bool { return hidden(o.GetSpec(), o.GetSpecVersion()) })
+	overflow := slices.DeleteFunc(api.MergeOverflow(answers), func(o *spexv1.DeviationOverflow) bool { return hidden(o.GetSpec(), o.GetSpecVersion()) })
 	n.noteRejections(ctx, req, found)
 	resp.Deviations = api.SelectDeviations(found, req)
-	resp.Truncated = resp.Truncated || len(resp.Overflow) > 0 || len(resp.Deviations) == int(req.GetLimit()) && len(found) > len(resp.Deviations)
+	resp.Truncated = resp.Truncated || len(resp.Deviations) == int(req.GetLimit()) && len(found) > len(resp.Deviations)
 	boundDeviations(resp)
+	api.SetOverflow(resp, overflow)
 	return resp, nil
 }
 

@@ -53,9 +53,10 @@ type Shard struct {
 	// calls Apply.
 	unread  bool
 	answers answers
-	// lastLevel is the feature level of the entry before. Like activity, it is no part of the state.
+	// lastLevel is the feature level of the entry before.
 	lastLevel uint32
-	activity  activities
+	// activity is no part of the state.
+	activity activities
 }
 
 // NewShard returns the machine of an empty shard.
@@ -266,7 +267,10 @@ func (s *Shard) record(key Key) *record { return s.records.get(key) }
 func (s *Shard) begin(commands int) {
 	s.answers = answers{left: commands}
 	s.soonest = noDeadline
-	if s.lastLevel < LevelLookup && s.level >= LevelLookup {
+	if s.lastLevel >= LevelLookup {
+		// A leader whose replica of the catalog is behind writes a lower level. That must not bring back the old rules.
+		s.level = max(s.level, s.lastLevel)
+	} else if s.level >= LevelLookup {
 		s.soonest = 0 // other deadlines may count now
 	}
 	s.lastLevel = s.level

@@ -144,7 +144,7 @@ func (s *Shard) countConsequence(p *specState, in *instance, o occurrence) {
 		first = s.occurrenceAt(p, o.ref.Key, in, seq)
 	}
 	d := s.deviationFor(p, first)
-	if s.looksUp(p) && d.verdict != typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
+	if s.looksUp(p) && o.proof == nil && conformance.Of(p.factsOf(d)) != conformance.Forbidden {
 		_, reason := p.table().Find(d.t)
 		j := p.lookedUp(d.t, reason)
 		d.verdict, d.reason, d.explanation, d.grade = j.GetVerdict(), reason, "", j.GetGrade()

@@ -61,6 +61,21 @@ func TestALookUpNeedsNoSecondEntry(t *testing.T) {
 	}
 }
 
+func TestALaggingLeaderBringsNoOldRulesBack(t *testing.T) {
+	l, s := newLookedUp(t, order())
+	l.run(key1.ID)
+	restored := NewShard()
+	if err := restored.Restore(bytes.NewReader(dump(t, s))); err != nil {
+		t.Fatal(err)
+	}
+	entry := marshal(t, &statev1.Entry{FeatureLevel: 1, Commands: []*statev1.Command{stepCommand(key1, "pay", "payed", &statev1.Step{})}})
+	for _, s := range []*Shard{s, restored} {
+		if res, err := s.Apply(l.index+1, entry); err != nil || res[0].Value.(*StepResult).Conformance != conformance.Forbidden {
+			t.Errorf("got %v, %v", describeAll(res), err)
+		}
+	}
+}
+
 // TestAFloodOfNamesHidesNoBug: bugs from before and after a flood stay listed, and every step is counted once.
 func TestAFloodOfNamesHidesNoBug(t *testing.T) {
 	const flood = MaxDeviations + 1500

@@ -281,6 +281,8 @@ func (e *engine) ListDeviations(_ context.Context, req *spexv1.ListDeviationsReq
 	for _, d := range found {
 		api.Note(e.catalog, fsm.SpecKey{Namespace: req.Namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}, d)
 	}
-	list, overflow := api.SelectDeviations(found, req), api.Overflow(e.shard, req)
-	return &spexv1.ListDeviationsResponse{Deviations: list, Overflow: overflow, Truncated: len(overflow) > 0 || len(list) == int(req.Limit) && len(found) > len(list)}, nil
+	list := api.SelectDeviations(found, req)
+	resp := &spexv1.ListDeviationsResponse{Deviations: list, Truncated: len(list) == int(req.Limit) && len(found) > len(list)}
+	api.SetOverflow(resp, api.Overflow(e.shard, req))
+	return resp, nil
 }

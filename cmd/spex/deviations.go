@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -16,7 +15,6 @@ import (
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/shard"
 )
 
 // maxDeviations is the largest number of deviations in one answer of the server.
@@ -83,7 +81,7 @@ func listDeviations(ctx context.Context, a *cli.App, c *client.Client, f deviati
 	}
 	allowByName(ctx, c, resp.GetDeviations())
 	out, overflow := cli.MapSlice(resp.GetDeviations(), deviationToJSON), resp.GetOverflow()
-	cut := mayBeCut(resp, read)
+	cut := resp.GetTruncated() && !resp.GetOnlyOverflow()
 	if f.unreviewed {
 		out = slices.DeleteFunc(out, func(d deviationJSON) bool { return d.Rejection != nil })
 	}
@@ -118,13 +116,6 @@ func listDeviations(ctx context.Context, a *cli.App, c *client.Client, f deviati
 		return noneOpen(out, overflow, cut)
 	}
 	return nil
-}
-
-// mayBeCut reports whether the server may have left out deviations that it has. An overflow sets truncated too; then
-// a list is whole if it is below the limit, and below half of the size at which servers cut a response.
-func mayBeCut(resp *spexv1.ListDeviationsResponse, limit int) bool {
-	const surelyWhole = shard.MaxAppendEntries * shard.MaxEntryBytes / 4
-	return resp.GetTruncated() && (len(resp.GetOverflow()) == 0 || len(resp.GetDeviations()) >= limit || proto.Size(resp) >= surelyWhole)
 }
 
 // withinLimit returns up to limit deviations in their order. It leaves out settled ones first, so that the list

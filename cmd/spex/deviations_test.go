@@ -11,7 +11,6 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/shard"
 )
 
 // TestFailOnDeviationBeyondTheAnswer: the command fails when the server left deviations out of its
@@ -113,16 +112,5 @@ func TestWhatFailsABuild(t *testing.T) {
 		if said := sh.stdout.String() + sh.stderr.String(); code != tc.code || !strings.Contains(said, tc.says) {
 			t.Errorf("%s: exit %d:\n%s", name, code, said)
 		}
-	}
-}
-
-func TestOverflowHidesNoCut(t *testing.T) {
-	resp := &spexv1.ListDeviationsResponse{Truncated: true, Overflow: []*spexv1.DeviationOverflow{{}}, Deviations: []*spexv1.DeviationInfo{{}}}
-	if !mayBeCut(resp, 1) {
-		t.Error("a list at its limit counts as whole")
-	}
-	resp.Deviations[0].Explanation = strings.Repeat("x", shard.MaxAppendEntries*shard.MaxEntryBytes/3)
-	if !mayBeCut(resp, 2) {
-		t.Error("a list near the size of a response counts as whole")
 	}
 }

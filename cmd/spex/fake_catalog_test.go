@@ -353,7 +353,7 @@ func (f *fakeCluster) ListDeviations(_ context.Context, req *spexv1.ListDeviatio
 	resp := &spexv1.ListDeviationsResponse{Failures: f.listFailures}
 	for _, s := range f.sortedLocked() {
 		if s.overflow != nil {
-			resp.Overflow, resp.Truncated = append(resp.Overflow, s.overflow), true
+			resp.Overflow, resp.Truncated, resp.OnlyOverflow = append(resp.Overflow, s.overflow), true, true
 		}
 		for _, d := range slices.Concat(s.earlier, s.deviations) {
 			if req.GetSpec() == "" || req.GetSpec() == s.spec.Name {

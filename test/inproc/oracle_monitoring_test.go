@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/freeport"
+	"github.com/spexio/spex/internal/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
@@ -30,8 +31,8 @@ func TestOracleOverHTTP(t *testing.T) {
 		cfg.HTTPListen, cfg.MetricsListen, cfg.Timing, cfg.JudgeBudget = "127.0.0.1:0", addrs[0], shard.Test(), Patience
 	})
 	defer http.DefaultClient.CloseIdleConnections()
-	ledgers := runTrials(t, f, seedsOr(6), 2, occurred, func(int) {})
-	for _, seed := range seedsOr(4) {
+	ledgers := runTrials(t, f, seedsOr(long.Pick(6, 18)), 2, occurred, func(int) {})
+	for _, seed := range seedsOr(long.Pick(4, 12)) {
 		ledgers = append(ledgers, runTwins(t, f, seed, occurred)...)
 	}
 	for _, l := range ledgers {

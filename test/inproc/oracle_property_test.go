@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
@@ -50,7 +51,7 @@ func wantEvents(t *testing.T, occurred map[string]int, kinds []string) {
 func TestOracleInProcess(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		occurred := map[string]int{}
-		for seeds := range slices.Chunk(seedsOr(20), 10) {
+		for seeds := range slices.Chunk(seedsOr(long.Pick(20, 60)), 10) {
 			runPart(t, "in memory", func(p testing.TB) {
 				f := inProcess(t, "")
 				defer f.m.Close()
@@ -66,7 +67,7 @@ func TestOracleInProcess(t *testing.T) {
 func TestOracleOfLearnedModels(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		occurred := map[string]int{}
-		for _, seed := range seedsOr(10) {
+		for _, seed := range seedsOr(long.Pick(10, 30)) {
 			runPart(t, "in memory", func(p testing.TB) {
 				f := inProcess(t, "")
 				defer f.m.Close()
@@ -99,7 +100,7 @@ func TestOracleOnACluster(t *testing.T) {
 		f, occurred := newFixture(), map[string]int{}
 		c := clockedCluster(t, f, Options{Nodes: 3, Shards: 2}, hook.configure)
 		time.Sleep(5 * time.Second) // the sender of notifications begins with what happens from now on
-		ledgers := runTrials(t, f, seedsOr(6), 4, occurred, func(round int) {
+		ledgers := runTrials(t, f, seedsOr(long.Pick(6, 18)), 4, occurred, func(round int) {
 			if round == 1 || round == 2 {
 				node := c.Leader(0, uint32(round-1)) // of the catalog, then of a shard
 				c.Kill(node)
@@ -107,7 +108,7 @@ func TestOracleOnACluster(t *testing.T) {
 				c.AwaitReady(node)
 			}
 		})
-		for _, seed := range seedsOr(1) {
+		for _, seed := range seedsOr(long.Pick(1, 3)) {
 			ledgers = append(ledgers, runTwins(t, f, seed, occurred)...)
 		}
 		// Messages are spread over time.

@@ -6832,7 +6832,9 @@ type ListDeviationsResponse struct {
 	Failures   []*ShardFailure  `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
 	Truncated  bool             `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The versions with more kinds of deviations than a shard lists. If there are any, truncated is set.
-	Overflow      []*DeviationOverflow `protobuf:"bytes,230,rep,name=overflow,proto3" json:"overflow,omitempty"`
+	Overflow []*DeviationOverflow `protobuf:"bytes,230,rep,name=overflow,proto3" json:"overflow,omitempty"`
+	// Set if the overflow is the only reason for truncated: the response has every listed deviation.
+	OnlyOverflow  bool `protobuf:"varint,231,opt,name=only_overflow,json=onlyOverflow,proto3" json:"only_overflow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6893,6 +6895,13 @@ func (x *ListDeviationsResponse) GetOverflow() []*DeviationOverflow {
 		return x.Overflow
 	}
 	return nil
+}
+
+func (x *ListDeviationsResponse) GetOnlyOverflow() bool {
+	if x != nil {
+		return x.OnlyOverflow
+	}
+	return false
 }
 
 // DeviationOverflow counts the deviating steps of a version that are in no listed deviation.
@@ -9414,14 +9423,15 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05lines\x18\x06 \x03(\v2\x12.spex.v1.GraphLineR\x05lines\x12\x14\n" +
 	"\x05total\x18\a \x01(\rR\x05total\x12\x14\n" +
 	"\x05shown\x18\b \x01(\rR\x05shown\x12\x14\n" +
-	"\x05share\x18\t \x01(\x01R\x05share\"\xda\x01\n" +
+	"\x05share\x18\t \x01(\x01R\x05share\"\x80\x02\n" +
 	"\x16ListDeviationsResponse\x126\n" +
 	"\n" +
 	"deviations\x18\x01 \x03(\v2\x16.spex.v1.DeviationInfoR\n" +
 	"deviations\x121\n" +
 	"\bfailures\x18\x02 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12\x1c\n" +
 	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x127\n" +
-	"\boverflow\x18\xe6\x01 \x03(\v2\x1a.spex.v1.DeviationOverflowR\boverflow\"\xf4\x01\n" +
+	"\boverflow\x18\xe6\x01 \x03(\v2\x1a.spex.v1.DeviationOverflowR\boverflow\x12$\n" +
+	"\ronly_overflow\x18\xe7\x01 \x01(\bR\fonlyOverflow\"\xf4\x01\n" +
 	"\x11DeviationOverflow\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12\x14\n" +

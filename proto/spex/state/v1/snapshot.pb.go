@@ -538,7 +538,7 @@ type ShardHeader struct {
 	// Whether timeouts are a class of reports of their own, and the newest one that was dropped.
 	TimeoutsApart      bool   `protobuf:"varint,230,opt,name=timeouts_apart,json=timeoutsApart,proto3" json:"timeouts_apart,omitempty"`
 	LostTimeoutReports uint64 `protobuf:"varint,231,opt,name=lost_timeout_reports,json=lostTimeoutReports,proto3" json:"lost_timeout_reports,omitempty"`
-	// The feature level of the last entry, which decides what readers take for terminal; 0 below level 5.
+	// The highest feature level of an entry so far, by which the shard applies all later ones; 0 below level 5.
 	FeatureLevel  uint32 `protobuf:"varint,232,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
