@@ -19,7 +19,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
-	"github.com/spexio/spex/spec"
 )
 
 // machines is a cluster without Raft: its logs have one reader.
