@@ -47,15 +47,15 @@ func explainLost(t *typesv1.Transition, reason typesv1.LossReason) string {
 	why := ""
 	switch reason {
 	case typesv1.LossReason_LOSS_REASON_NO_INSTANCE:
-		why = ": no instance had the identifier when its hold ended. Initialise the instance, and send the step again"
+		why = ": no instance had the identifier when its hold ended. Initialise the instance, and send the step again under the same request id"
 	case typesv1.LossReason_LOSS_REASON_INSTANCE_GONE:
 		why = ": it belongs to an instance that was deleted or pruned"
 	case typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED:
-		why = ": its sender has no role for the specification of the instance. Send it again with another token"
+		why = ": its sender has no role for the specification of the instance. Send it again with another token, under the same request id"
 	case typesv1.LossReason_LOSS_REASON_STATE_NEEDED:
-		why = fmt.Sprintf(": it names no state, and from state %q the action does not determine one. Send it again with its state", t.GetFrom())
+		why = fmt.Sprintf(": it names no state, and from state %q the action does not determine one. Send it again with its state, under the same request id", t.GetFrom())
 	case typesv1.LossReason_LOSS_REASON_MODEL_LIMIT:
-		why = ": the model has reached its limit of transitions. Seal the model, and send the step again"
+		why = ": the model has reached its limit of transitions. Seal the model, and send the step again under the same request id"
 	}
 	return fmt.Sprintf("The held step %q could not be applied%s.", t.GetAction(), why)
 }
@@ -79,6 +79,6 @@ func onlyLost(key fsm.Key, records []*statev1.LostStepRecord) error {
 		actions[i] = l.GetTransition().GetAction()
 	}
 	return fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
-		"there is no instance %q in the namespace %q. These held steps waited for it in vain and are lost: %s. Initialise the instance, and send them again",
+		"there is no instance %q in the namespace %q. These held steps waited for it in vain and are lost: %s. Initialise the instance, and send them again under the same request ids",
 		key.ID, key.Namespace, wording.List(actions, "and"))
 }

@@ -34,7 +34,7 @@ func (r *Reader) instance(namespace, id string, info *spexv1.ReadInfo) (*fsm.Ins
 	v, index, ok := r.Machine.InstanceAt(key)
 	if info.Index = index; !ok {
 		held := r.Machine.Held(key)
-		if lost := r.Machine.Lost(key); len(lost) > 0 && len(held) == 0 {
+		if lost := r.Machine.Lost(key, r.Specs); len(lost) > 0 && len(held) == 0 {
 			return nil, onlyLost(key, lost)
 		}
 		return nil, NoInstance(namespace, id, held)

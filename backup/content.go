@@ -50,6 +50,7 @@ type version struct {
 	shard      *statev1.SpecRecord
 	onShard    []*statev1.VersionedTransition
 	onPending  []*statev1.VersionedTransition
+	accepted   []*statev1.VersionedTransition
 	table      [sha256.Size]byte
 	deviations map[model.Transition]*statev1.DeviationRecord
 	overflow   *statev1.OverflowRecord
@@ -136,7 +137,7 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		}
 		b.newest = v.shard == nil || v.shard.GetModelVersion() < kind.Spec.GetModelVersion()
 		if b.newest {
-			v.shard, v.onShard, v.onPending = kind.Spec, nil, nil
+			v.shard, v.onShard, v.onPending, v.accepted = kind.Spec, nil, nil, nil
 		} else {
 			v.shard.FrontierTable = kind.Spec.GetFrontierTable()
 		}
@@ -151,6 +152,8 @@ func (b *shardReader) read(rec *statev1.Record) error {
 				b.current.onShard = append(b.current.onShard, t)
 			case kind.Model.GetSet() == statev1.ModelRecord_SET_PENDING:
 				b.current.onPending = append(b.current.onPending, t)
+			case kind.Model.GetSet() == statev1.ModelRecord_SET_ACCEPTED:
+				b.current.accepted = append(b.current.accepted, t)
 			}
 		}
 	case *statev1.Record_Deviation:
@@ -293,6 +296,9 @@ func (v *version) forShard(mine func(*statev1.Key) bool) []*statev1.Record {
 	}
 	list := []*statev1.Record{{Kind: &statev1.Record_Spec{Spec: spec}}}
 	list = append(list, modelRecords(statev1.ModelRecord_SET_MODEL, v.transitions)...)
+	if v.shard.GetModelVersion() == spec.ModelVersion { // else the shard gets them from the catalog
+		list = append(list, modelRecords(statev1.ModelRecord_SET_ACCEPTED, v.accepted)...)
+	}
 	if len(pending) > 0 {
 		spec.PendingVersion = 1
 		first := make([]*statev1.VersionedTransition, len(pending))

@@ -116,7 +116,7 @@ func (r *reference) refDeadline(in *refInstance, prune bool) (at int64, counts b
 	sp := r.specs[in.spec]
 	last := in.steps[len(in.steps)-1]
 	open, final := sp.inSpecification(last.t.To)
-	ended := sp.ended(last.t.To) && !open
+	ended := sp.ended(last.t.To) && !(open && sp.mode == sealed)
 	if !prune {
 		d := sp.def.GetTransitionTimeout()
 		return last.at + int64(d.AsDuration()), d != nil && !last.timedOut && (!ended || sp.def.GetTimeoutInTerminalStates())

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/conformance"
@@ -16,7 +18,8 @@ import (
 // learns reports whether two conditions hold: the model accepts steps that it does not know, and the feature level of
 // the entry allows the machine to check such steps against the specification.
 func (s *Shard) learns(p *specState) bool {
-	return s.level >= levelCounts && p.mode == typesv1.ModelMode_MODEL_MODE_LEARNING
+	return s.level >= levelCounts && p.mode == typesv1.ModelMode_MODEL_MODE_LEARNING ||
+		s.level >= LevelLookup && p.mode == typesv1.ModelMode_MODEL_MODE_SEALING // for the steps that it has learned
 }
 
 // learnsForbidden reports whether a learning model accepts a step that the specification does not have.
@@ -48,6 +51,20 @@ func (s *Shard) noteTaken(p *specState, key Key, in *instance, seq uint64) {
 		}}})
 	}
 	s.noteConformance(p, in, c)
+}
+
+// learnViolation counts and reports a forbidden step that waited for a seal, and that the model has learned instead.
+func (s *Shard) learnViolation(p *specState, in *instance, w *awaitingStep) {
+	old := in.trail.provedBy(w.ref.Seq)
+	if old == nil {
+		return
+	}
+	v := &violation{record: proto.CloneOf(old.record)}
+	v.record.WhileLearning = true
+	in.trail = new(*in.trail)
+	in.trail.violations = slices.Clone(in.trail.violations)
+	in.trail.violations[slices.Index(in.trail.violations, old)] = v
+	s.reportViolations(p, w.ref.Key, in, []*violation{v})
 }
 
 // forbidByRun corrects the judgement of a step that only its run forbids, and reports whether it did. If the model or the
@@ -91,7 +108,7 @@ func (p *specState) misledBy(in *instance, seq uint64) (origin *typesv1.Origin) 
 // person has answered for them.
 func (s *Shard) settleForbidden(p *specState) {
 	for _, d := range p.deviations.Items() {
-		if _, known := p.model.Get(d.t); known && d.run != nil {
+		if _, known := p.model.Get(d.t); known && d.run != nil && d.reason != model.ReasonRunViolation {
 			p.deviations.Delete(d)
 		}
 	}
@@ -112,9 +129,10 @@ func (s *Shard) addContext(rec *record, res *StepResult) {
 	if rec.live == nil || rec.live.incarnation != res.Ref.Incarnation {
 		return
 	}
-	v := s.viewOf(rec)
-	res.Context = &StepContext{Meta: v.Meta, LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
-	for seq := max(v.FirstKept, res.Ref.Seq-min(res.Ref.Seq, contextSteps)+1); seq <= res.Ref.Seq; seq++ {
+	in := rec.live
+	v := InstanceView{spec: s.spec(in.spec), history: in.history, trail: in.trail, timedOut: in.timedOut} // all that Step reads
+	res.Context = &StepContext{Meta: in.metaMap(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
+	for seq := max(in.history.first, res.Ref.Seq-min(res.Ref.Seq, contextSteps)+1); seq <= res.Ref.Seq; seq++ {
 		if step, ok := v.Step(seq); ok {
 			res.Context.LastSteps = append(res.Context.LastSteps, step)
 		}

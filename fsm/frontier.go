@@ -243,6 +243,9 @@ func (s *Shard) followRun(p *specState, key Key, in *instance, leaves bool) {
 func (s *Shard) advanceRun(p *specState, in *instance, leaves bool) []*violation {
 	known := 0
 	learning := s.learns(p) && !s.looksUp(p) && (!in.offModel || s.level >= LevelLookup)
+	if learning && p.mode == typesv1.ModelMode_MODEL_MODE_SEALING {
+		learning = in.awaiting == 0 && in.history.at(in.seq).verdict == typesv1.Verdict_VERDICT_OK
+	}
 	switch {
 	case p.frontiers == nil, in.trail != nil && in.trail.at.Violation() == model.Forbidden: // no place is left
 		return nil

@@ -224,6 +224,11 @@ func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 		steps = slices.Clone(old.steps)
 	}
 	s.setHeld(key, append(steps, st))
+	if rec != nil && rec.live != nil && len(rec.lost) > 0 {
+		rec = s.records.own(rec)
+		rec.forgetLost(c.GetRequestId())
+		s.put(rec)
+	}
 	res := s.heldAnswer(rec, key, st)
 	s.activityOf(res.Spec).Held++
 	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in

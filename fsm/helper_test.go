@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -57,6 +58,8 @@ type log struct {
 	m     applier
 	index uint64
 	now   time.Time
+	// level is the feature level of the entries; 0 means the newest.
+	level uint32
 }
 
 func newShardLog(t testing.TB) (*log, *Shard) {
@@ -73,7 +76,7 @@ func newCatalogLog(t testing.TB) (*log, *Catalog) {
 func (l *log) entry(cmds ...*statev1.Command) []Result {
 	l.Helper()
 	l.index++
-	results, err := l.m.Apply(l.index, encode(l, l.now, cmds...))
+	results, err := l.m.Apply(l.index, marshal(l, &statev1.Entry{FeatureLevel: cmp.Or(l.level, FeatureLevel), TimeUnixNano: l.now.UnixNano(), Commands: cmds}))
 	if err != nil {
 		l.Fatalf("entry %d: %v", l.index, err)
 	}
@@ -251,6 +254,15 @@ var (
 func newOrders(t testing.TB, mode typesv1.ModelMode, transitions ...model.Transition) (*log, *Shard) {
 	t.Helper()
 	l, s := newShardLog(t)
+	l.do(installCommand(orderKey, inline(t, content(order(), transitions...)), mode, 1))
+	return l, s
+}
+
+// newOldOrders is newOrders for a shard that has seen only entries of the first feature level.
+func newOldOrders(t testing.TB, mode typesv1.ModelMode, transitions ...model.Transition) (*log, *Shard) {
+	t.Helper()
+	l, s := newShardLog(t)
+	l.level = 1
 	l.do(installCommand(orderKey, inline(t, content(order(), transitions...)), mode, 1))
 	return l, s
 }

@@ -55,12 +55,20 @@ func (r *record) forgetLost(id string) {
 	}
 }
 
+// lostFor returns the lost steps that a new instance of a specification takes over from a tombstone.
+func (r *record) lostFor(spec string) []*statev1.LostStepRecord {
+	if outside(r, []string{spec}) != nil {
+		return nil
+	}
+	return r.lost
+}
+
 // Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
-// identifier. The caller must not change them.
-func (s *Shard) Lost(key Key) []*statev1.LostStepRecord {
+// identifier. specs are the only specifications that the caller may see; none means all. It must not change the steps.
+func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if rec := s.record(key); rec != nil {
+	if rec := s.record(key); rec != nil && outside(rec, specs) == nil {
 		return rec.lost
 	}
 	return nil

@@ -67,6 +67,7 @@ type machine struct {
 	stage   stage.Stage
 	// level is the feature level of the entry that is being applied. The machine must not use a feature that is
 	// newer than this level: a replica of an older release applies the same entry and would reach another state.
+	// From LevelLookup on, the level of a shard never falls, and is part of its state.
 	level uint32
 	// decoder belongs to the goroutine that calls Apply.
 	decoder decode.Decoder

@@ -177,6 +177,8 @@ type awaitingStep struct {
 	cause uint64
 	// missing has the requests that the step waited for in vain.
 	missing []string
+	// proof is set if the run of the instance forbids the step. The instance may be gone before the verdict.
+	proof *statev1.RunViolationRecord
 }
 
 // Apply applies the data of one log entry and returns a result for each of its commands. An error means that

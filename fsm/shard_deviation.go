@@ -105,9 +105,9 @@ func (s *Shard) countDeviation(p *specState, o occurrence) {
 		s.handOver(p, o, j)
 	}
 	graver := d.verdict == typesv1.Verdict_VERDICT_OK || worse(d.verdict, j.GetVerdict()) != d.verdict
-	if s.level >= LevelLookup && d.reason != j.GetReason() {
+	if s.level >= LevelLookup && (d.reason != j.GetReason() || d.explanation != j.GetExplanation()) {
 		by := conformance.Severity(conformance.Of(p.facts(o.t, j.GetVerdict(), j))) - conformance.Severity(conformance.Of(p.factsOf(d)))
-		graver = by > 0 || by == 0 && graver
+		graver = by > 0 || by == 0 && (graver || s.looksUp(p) && d.explanation != "") // a look-up says more than an old comparison
 	}
 	if graver {
 		d.verdict, d.reason, d.explanation, d.grade = j.GetVerdict(), j.GetReason(), j.GetExplanation(), j.GetGrade()

@@ -107,7 +107,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	}
 	next := &record{key: key, live: inst, incarnation: inst.incarnation, spec: inst.spec}
 	if rec != nil {
-		next.window, next.lost = rec.window, rec.lost
+		next.window, next.lost = rec.window, rec.lostFor(sp.key.Name)
 	}
 	res := s.storeStep(next, sp, model.Init(state), request{id: c.GetRequestId(), kind: requests.Init, hash: body.Hash, eventTime: c.GetEventTime()})
 	if res.Err == nil {
@@ -232,8 +232,7 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 	case typesv1.Verdict_VERDICT_OK:
 		s.noteTaken(sp, next.key, inst, inst.seq)
 	case typesv1.Verdict_VERDICT_PENDING:
-		inst.awaiting++
-		s.await(sp, ref, r, req)
+		s.await(sp, inst, ref, r, req)
 	default:
 		inst.offModel = true
 		o := s.occurrenceAt(sp, next.key, inst, inst.seq)

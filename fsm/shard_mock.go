@@ -49,7 +49,7 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 			s.unschedule(key, rec.live)
 			s.live--
 		} else {
-			next.lost = rec.lost
+			next.lost = rec.lostFor(sp.key.Name)
 		}
 	}
 	next.live = &instance{incarnation: next.incarnation, spec: sp.key, createdAt: s.now, seq: 1, state: c.GetState(), history: history{first: 2}}

@@ -35,7 +35,10 @@ func (p *specState) recalled(t model.Transition, v typesv1.Verdict, proven bool)
 		found := reason == "" || t.To == "" && p.table().Enables(t.From, t.Action)
 		f.Specified = v == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT || found && missing > 0
 	}
-	return conformance.Of(f)
+	if c := conformance.Of(f); c != conformance.Unclear {
+		return c
+	}
+	return "" // only the judgement would tell
 }
 
 // conformanceAlone returns the conformance of a step without regard to its run.
@@ -99,6 +102,8 @@ func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
 }
 
 // Allowed reports whether the specification allows the step that a report of a deviation is about.
+//
+// Deprecated: Use [Shard.Outcome].
 func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
 	o, _ := s.Outcome(r)
 	return o.Conformance == conformance.New
@@ -111,11 +116,11 @@ func (p *specState) rejects(r *StepResult) bool {
 	if p != nil {
 		policy = p.definition.GetErrorPolicy()
 	}
-	switch r.Conformance {
-	case conformance.Forbidden:
+	switch {
+	case r.Conformance == conformance.Forbidden:
 		learned := r.Verdict == typesv1.Verdict_VERDICT_OK && (r.Proof == nil || r.Proof.GetWhileLearning())
 		return !learned && rejectsForbidden(policy)
-	case conformance.New, conformance.Unclear:
+	case r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
 		f := p.facts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
 		gap := f.Specified || r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 		if gap && policy.GetCoverageGap() != typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {

@@ -5,7 +5,7 @@ import "time"
 // Candidate is an instance for which the caller evaluates an expression.
 type Candidate struct {
 	*InstanceView
-	// Terminal is set when neither the specification nor the model continues from the state.
+	// Terminal is set when the instance has finished, or may have. A state that the specification can leave is never terminal.
 	Terminal bool
 }
 
@@ -34,7 +34,7 @@ func (s *Shard) Search(namespace, spec, state, after string, only Only, limit in
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	last, more = s.scan(namespace, spec, state, after, limit, only.has, func(v *InstanceView, in *instance) {
-		list = append(list, Candidate{v, s.endingOf(s.spec(in.spec), in.state) != unfinished})
+		list = append(list, Candidate{v, s.endingOf(s.spec(in.spec), in.state) >= doubtful})
 	})
 	return list, last, more
 }

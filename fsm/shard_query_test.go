@@ -62,6 +62,9 @@ func TestScanSaysWhatIsTerminal(t *testing.T) {
 		l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 		if i > 0 {
 			l.do(stepCommand(key, "pay", "paid", &statev1.Step{}))
+			if list, _, _ := s.Scan("default", "", "paid", "", 1); list[0].Terminal {
+				t.Error("a state that the specification can leave is terminal")
+			}
 			l.do(stepCommand(key, "ship", "shipped", &statev1.Step{}))
 		}
 		if i > 1 {

@@ -76,13 +76,19 @@ func (s *Shard) viewOf(r *record) *InstanceView {
 		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)
 	}
 	v.UpdatedAt = time.Unix(0, in.updatedAt())
-	if len(in.meta) > 0 {
-		v.Meta = make(map[string]string, len(in.meta))
-		for _, m := range in.meta {
-			v.Meta[m.GetKey()] = m.GetValue()
-		}
-	}
+	v.Meta = in.metaMap()
 	return v
+}
+
+func (in *instance) metaMap() map[string]string {
+	if len(in.meta) == 0 {
+		return nil
+	}
+	meta := make(map[string]string, len(in.meta))
+	for _, m := range in.meta {
+		meta[m.GetKey()] = m.GetValue()
+	}
+	return meta
 }
 
 // updatedAt returns the time of the last step. For a mocked instance without steps it returns the time of

@@ -32,7 +32,7 @@ func (s *Shard) settleReviews(p *specState, content *statev1.ModelContent) {
 	pendingVersion := p.pendingVersion
 	for _, v := range content.GetTransitions() {
 		t := transitionOf(v.GetTransition())
-		if d, ok := p.deviations.Get(&deviation{t: t}); ok && (d.run == nil || p.mode == typesv1.ModelMode_MODEL_MODE_SEALED) {
+		if d, ok := p.deviations.Get(&deviation{t: t}); ok && (d.run == nil || p.mode == typesv1.ModelMode_MODEL_MODE_SEALED && d.reason != model.ReasonRunViolation) {
 			// Until the model is sealed, a deviation with run set stays: the specification forbids its transition,
 			// although the model has it.
 			p.deviations.Delete(d)

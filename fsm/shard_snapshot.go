@@ -176,6 +176,6 @@ func (h history) records(emit func(*statev1.Record) error) error {
 func (w *awaitingStep) record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Awaiting{Awaiting: &statev1.AwaitingRecord{
 		Step: w.ref.Proto(), Spec: w.spec.Proto(), Transition: transitionProto(*w.transition),
-		Settled: w.settled, ModelVersion: w.modelVersion, PendingVersion: w.pendingVersion, CauseSeq: w.cause, MissingCauses: w.missing,
+		Settled: w.settled, ModelVersion: w.modelVersion, PendingVersion: w.pendingVersion, CauseSeq: w.cause, MissingCauses: w.missing, RunViolation: w.proof,
 	}}}
 }

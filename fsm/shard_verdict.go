@@ -25,12 +25,16 @@ type VerdictResult struct {
 }
 
 // await lets a stored step wait for its verdict.
-func (s *Shard) await(p *specState, ref StepRef, r ruling, req request) {
+func (s *Shard) await(p *specState, in *instance, ref StepRef, r ruling, req request) {
 	w := &awaitingStep{ref: ref, spec: p.key, transition: r.judged, cause: r.cause, missing: req.missing}
 	if p.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
 		w.settled, w.modelVersion, w.pendingVersion = true, p.modelVersion, p.pendingVersion
 	}
+	if v := in.trail.provedBy(ref.Seq); v != nil && s.level >= LevelLookup {
+		w.proof = v.record
+	}
 	s.awaiting.Set(w)
+	in.awaiting++
 }
 
 // applyVerdict records the first verdict on a step that awaits one.
@@ -72,7 +76,7 @@ func (s *Shard) settle(w *awaitingStep, j *typesv1.Judgement) {
 	kept := live != nil && live.history.has(w.ref.Seq)
 	switch {
 	case j.GetVerdict() != typesv1.Verdict_VERDICT_OK:
-		o := occurrence{ref: w.ref, at: s.now}
+		o := occurrence{ref: w.ref, at: s.now, proof: w.proof}
 		if kept {
 			if s.forbidByRun(p, live, w.ref.Seq) {
 				j = live.history.at(w.ref.Seq).judgement
@@ -83,6 +87,9 @@ func (s *Shard) settle(w *awaitingStep, j *typesv1.Judgement) {
 		s.deviate(p, live, o)
 		p.addPending(o.t, j)
 	case kept:
+		if w.proof != nil && s.learns(p) {
+			s.learnViolation(p, live, w)
+		}
 		s.noteTaken(p, w.ref.Key, live, w.ref.Seq)
 	default:
 		s.noteConformance(p, live, conformance.OK)

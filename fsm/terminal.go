@@ -12,6 +12,8 @@ type ending int
 
 const (
 	unfinished ending = iota
+	// unlearned: the specification continues, and the learning model has not seen an instance do so yet.
+	unlearned
 	// doubtful: the model ends there, and the specification does not confirm it.
 	doubtful
 	finished
@@ -23,6 +25,9 @@ func (s *Shard) endingOf(p *specState, state string) ending {
 	if s.level >= LevelLookup {
 		switch table := p.table(); {
 		case table.HasState(state) && !table.Final(state):
+			if !sealed && !lookup.Judges(p.definition) && p.ended(state) {
+				return unlearned
+			}
 			return unfinished
 		case table.HasState(state) && (lookup.Judges(p.definition) || sealed && p.model.Reaches(state) && !p.continuesFrom(state)):
 			return finished

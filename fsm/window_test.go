@@ -176,7 +176,7 @@ func TestRequestTime(t *testing.T) {
 // Requests that a leader of the previous feature level stored stay answered. Their hash included the time of
 // the event, and a passed expected_seq with the same step counted as done.
 func TestRequestsOfTheLevelBefore(t *testing.T) {
-	l, s := newOrders(t, sealed, model.Init("new"), payStep)
+	l, s := newOldOrders(t, sealed, model.Init("new"), payStep)
 	pay := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: "s", EventTime: 7, ExpectedSeq: 2})
 	same := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: "other", ExpectedSeq: 2})
 	at := func(level uint32, cmd *statev1.Command) Result {
@@ -224,7 +224,7 @@ func TestForgottenPlaces(t *testing.T) {
 // are still not applied twice, also after a snapshot. Entries of the level before keep their rule.
 func TestWindowAndAFastClock(t *testing.T) {
 	for _, level := range []uint32{levelFastClocks - 1, levelFastClocks} {
-		l, s := newOrders(t, learning)
+		l, s := newOldOrders(t, learning)
 		send := func(id string) string {
 			l.index++
 			cmd := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: id})

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -113,7 +115,7 @@ func (e *engine) addReports(resp *spexv1.WatchResponse, at *position, shard uint
 		api.ExplainReport(e.shard, r, m)
 		at[shard] = r.GetId()
 		m.Cursor = e.cursor(*at)
-		resp.Reports = append(resp.Reports, m)
+		resp.Reports = append(resp.Reports, proto.CloneOf(m)) // m shares messages with the shard
 	}
 	at[shard] = page.Through
 }

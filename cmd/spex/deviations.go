@@ -83,7 +83,7 @@ func listDeviations(ctx context.Context, a *cli.App, c *client.Client, f deviati
 	out, overflow := cli.MapSlice(resp.GetDeviations(), deviationToJSON), resp.GetOverflow()
 	cut := resp.GetTruncated() && !resp.GetOnlyOverflow()
 	if f.unreviewed {
-		out = slices.DeleteFunc(out, func(d deviationJSON) bool { return d.Rejection != nil })
+		out = slices.DeleteFunc(out, func(d deviationJSON) bool { return d.Rejection != nil && !(f.fail && d.recurred()) })
 	}
 	if f.since != 0 {
 		from := a.Now().Add(-f.since)

@@ -94,6 +94,7 @@ func TestWhatFailsABuild(t *testing.T) {
 		"beyond the limit":     {deviation: &spexv1.DeviationInfo{Conformance: "forbidden"}, flags: "--limit 1", code: 1, says: "forbidden: "},
 		"rejected":             {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(6)}},
 		"back after a review":  {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(4)}, code: 1, says: "again since that review"},
+		"back, and unreviewed": {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(4)}, flags: "--unreviewed", code: 1},
 		"back long ago":        {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(4)}, flags: "--since 2h"},
 		"an old event arrives": {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", LastTime: hoursAgo(9), LastStoredTime: hoursAgo(1)}, flags: "--since 2h", code: 1},
 		"new overflow":         {overflow: &spexv1.DeviationOverflow{Steps: 3}, says: "3 steps, 0 forbidden"},

@@ -168,7 +168,7 @@ func TestArchitectureHasAllPackages(t *testing.T) {
 		}
 	}
 	for _, name := range listed {
-		if _, known := layers[name]; !known && !isTest(name) && name != "proto" && name != "internal" && !slices.Contains(forUsers, name) {
+		if _, known := layers[name]; !known && internalLayers[name] == nil && !isTest(name) && name != "proto" && name != "internal" && !slices.Contains(forUsers, name) {
 			t.Errorf("%s: there is no package %s", architecture, name)
 		}
 	}

@@ -170,7 +170,7 @@ var forbiddenCases = []compatCase{
 		b.init("Word", "next", "ok")
 		b.step("next", "odd", "s0", "ok")
 		resp := b.step("next", "a", "s0", "not") // allowed, and the first step that the model did not know
-		b.want("the violation is in the answer", spaced(resp.GetAllowed(), resp.GetRunViolation().GetSeq()), "true 2")
+		b.want("the accepted step is no violation", spaced(resp.GetAllowed(), resp.GetRunViolation().GetSeq()), "true 0")
 		b.step("next", "evil", "s0", "not rejected")
 	}},
 	{name: "an import reports which of its transitions the specification forbids", run: func(b *bench) {

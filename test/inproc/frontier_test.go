@@ -63,7 +63,7 @@ func testViolationsBehindDeviations(t *testing.T) {
 	// The model cannot reach X, so the step by itself would count as harmless.
 	resp, err := cl.Transition(testContext(t), "hidden", "evil", "Y")
 	var deviation *client.DeviationError
-	if !errors.As(err, &deviation) || !strings.Contains(err.Error(), `does not allow "evil"`) {
+	if !errors.As(err, &deviation) || !strings.Contains(err.Error(), `has no action "evil"`) {
 		t.Fatalf("evil: %v, %v", resp, err)
 	}
 	resp = deviation.Response

@@ -37,7 +37,7 @@ func TestMessages(t *testing.T) {
 		title, text, link, command string
 	}{
 		"deviation": {nil, "order: deviation new --[ship]-> shipped",
-			"1240 times by 12 instances since 2026-05-04 12:30 UTC, last by order-17. 1239 of them are new since the last message. Pay first.",
+			"1240 times by 12 instances since 2026-05-04 12:30 UTC, last by order-17. New since the last message: 1239. Pay first.",
 			"https://spex.test/#/specifications/order/deviation?action=ship&from=new&to=shipped&version=2", "spex deviations --spec order"},
 		"first": {func(t *statev1.Topic) {
 			t.Message.ToldBefore, t.Message.Seen.Count, t.Message.Seen.Instances = 0, 1, 1
@@ -100,7 +100,7 @@ func TestCloudEvents(t *testing.T) {
 func TestSlack(t *testing.T) {
 	var s struct{ Text string }
 	encode(t, Slack, sender.About(topic(nil)), &s)
-	want := "*order: deviation new --[ship]-&gt; shipped*\n1240 times by 12 instances since 2026-05-04 12:30 UTC, last by order-17. 1239 of them are new since the last message. Pay first.\n" +
+	want := "*order: deviation new --[ship]-&gt; shipped*\n1240 times by 12 instances since 2026-05-04 12:30 UTC, last by order-17. New since the last message: 1239. Pay first.\n" +
 		"<https://spex.test/#/specifications/order/deviation?action=ship&amp;from=new&amp;to=shipped&amp;version=2|Open the console>   `spex deviations --spec order`"
 	if s.Text != want {
 		t.Errorf("got\n%s\nwant\n%s", s.Text, want)

@@ -166,7 +166,7 @@ func text(m *Message) string {
 		fmt.Fprintf(&b, "%d times by %s since %s, last by %s.", m.Count, instances, m.Since.Format(clock), termtext.Visible(m.Instance))
 	}
 	if m.NewCount != m.Count {
-		fmt.Fprintf(&b, " %d of them are new since the last message.", m.NewCount)
+		fmt.Fprintf(&b, " New since the last message: %d.", m.NewCount)
 	}
 	if m.Consequences == 1 {
 		b.WriteString(" This includes 1 later step that is forbidden as a consequence.")

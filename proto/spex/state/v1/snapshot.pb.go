@@ -2295,6 +2295,8 @@ type AwaitingRecord struct {
 	// number of the cause, the step that it follows from.
 	CauseSeq      uint64   `protobuf:"varint,180,opt,name=cause_seq,json=causeSeq,proto3" json:"cause_seq,omitempty"`
 	MissingCauses []string `protobuf:"bytes,181,rep,name=missing_causes,json=missingCauses,proto3" json:"missing_causes,omitempty"`
+	// Set if the run of the instance forbids the step.
+	RunViolation  *RunViolationRecord `protobuf:"bytes,230,opt,name=run_violation,json=runViolation,proto3" json:"run_violation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2381,6 +2383,13 @@ func (x *AwaitingRecord) GetCauseSeq() uint64 {
 func (x *AwaitingRecord) GetMissingCauses() []string {
 	if x != nil {
 		return x.MissingCauses
+	}
+	return nil
+}
+
+func (x *AwaitingRecord) GetRunViolation() *RunViolationRecord {
+	if x != nil {
+		return x.RunViolation
 	}
 	return nil
 }
@@ -3496,7 +3505,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\averdict\x18\b \x01(\x0e2\x16.spex.types.v1.VerdictR\averdict\x12\x14\n" +
 	"\x05index\x18\t \x01(\x04R\x05index\"C\n" +
 	"\fWindowRecord\x123\n" +
-	"\aentries\x18\x01 \x03(\v2\x19.spex.state.v1.SeenRecordR\aentries\"\xd1\x02\n" +
+	"\aentries\x18\x01 \x03(\v2\x19.spex.state.v1.SeenRecordR\aentries\"\x9a\x03\n" +
 	"\x0eAwaitingRecord\x12*\n" +
 	"\x04step\x18\x01 \x01(\v2\x16.spex.state.v1.StepRefR\x04step\x12*\n" +
 	"\x04spec\x18\x02 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x129\n" +
@@ -3507,7 +3516,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\rmodel_version\x18\x05 \x01(\x04R\fmodelVersion\x12'\n" +
 	"\x0fpending_version\x18\x06 \x01(\x04R\x0ependingVersion\x12\x1c\n" +
 	"\tcause_seq\x18\xb4\x01 \x01(\x04R\bcauseSeq\x12&\n" +
-	"\x0emissing_causes\x18\xb5\x01 \x03(\tR\rmissingCauses\"g\n" +
+	"\x0emissing_causes\x18\xb5\x01 \x03(\tR\rmissingCauses\x12G\n" +
+	"\rrun_violation\x18\xe6\x01 \x01(\v2!.spex.state.v1.RunViolationRecordR\frunViolation\"g\n" +
 	"\n" +
 	"HeldRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x123\n" +
@@ -3737,34 +3747,35 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	46, // 60: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
 	39, // 61: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
 	44, // 62: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	49, // 63: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	21, // 64: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	54, // 65: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	39, // 66: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	46, // 67: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	44, // 68: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	52, // 69: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	55, // 70: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	41, // 71: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	14, // 72: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	47, // 73: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	53, // 74: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	13, // 75: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	39, // 76: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	40, // 77: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	39, // 78: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	41, // 79: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	44, // 80: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	56, // 81: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	44, // 82: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	57, // 83: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,  // 84: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	39, // 85: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	86, // [86:86] is the sub-list for method output_type
-	86, // [86:86] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	14, // 63: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	49, // 64: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	21, // 65: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	54, // 66: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	39, // 67: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	46, // 68: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	44, // 69: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	52, // 70: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	55, // 71: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	41, // 72: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	14, // 73: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	47, // 74: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	53, // 75: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	13, // 76: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	39, // 77: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	40, // 78: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	39, // 79: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	41, // 80: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	44, // 81: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	56, // 82: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	44, // 83: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	57, // 84: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,  // 85: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	39, // 86: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	87, // [87:87] is the sub-list for method output_type
+	87, // [87:87] is the sub-list for method input_type
+	87, // [87:87] is the sub-list for extension type_name
+	87, // [87:87] is the sub-list for extension extendee
+	0,  // [0:87] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
