@@ -15,27 +15,45 @@ import (
 
 // explanation returns the field explanation of a step. j is its judgement as the response has it.
 func explanation(o fsm.Outcome, j *typesv1.Judgement) string {
-	text := j.GetExplanation()
+	return explainOutcome(o, j) + new(originWords).of(o, j)
+}
+
+// explainOutcome returns the explanation without the sentence about the origin.
+func explainOutcome(o fsm.Outcome, j *typesv1.Judgement) string {
 	switch {
 	case o.Conformance == conformance.OK, o.Conformance == "":
 		return ""
 	case o.Conformance == conformance.Pending:
 		return "The step is stored and not judged yet: send the request again, or read the history."
 	case o.Proof != nil:
-		text = o.Proof.GetExplanation()
+		return o.Proof.GetExplanation()
 	case j == nil:
 		return "The history no longer has the step and its judgement."
 	}
-	if o.Origin == nil {
-		return text
-	}
+	return j.GetExplanation()
+}
+
+// originWords makes the sentences about the origins in one history. It keeps the last one, since steps share it.
+type originWords struct {
+	seq       uint64
+	how, text string
+}
+
+// of returns the sentence about the origin of a step with a leading blank, and "" if there is no origin.
+func (w *originWords) of(o fsm.Outcome, j *typesv1.Judgement) string {
 	how := " The instance left the specification at step "
-	if !o.Origin.GetDeviates() {
+	switch {
+	case o.Origin == nil:
+		return ""
+	case !o.Origin.GetDeviates():
 		how = " An acceptance covers only the step that led there, step "
-	} else if j.GetReason() == model.ReasonRunViolation {
+	case j.GetReason() == model.ReasonRunViolation:
 		how = " The instance left the model at step "
 	}
-	return text + how + strconv.FormatUint(o.Origin.GetSeq(), 10) + ": " + transitionOf(o.Origin.GetTransition()).String() + "."
+	if seq := o.Origin.GetSeq(); w.seq != seq || w.how != how {
+		*w = originWords{seq, how, how + strconv.FormatUint(seq, 10) + ": " + transitionOf(o.Origin.GetTransition()).String() + "."}
+	}
+	return w.text
 }
 
 func explainHeld(h *fsm.HeldView) string {

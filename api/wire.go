@@ -43,12 +43,16 @@ func AppendStepCommand(b []byte, principal string, r *spexv1.TransitionRequest, 
 }
 
 // AppendStepResponse appends the encoded response for a step, without the namespace, the id and the
-// action; see StepResponse. It reports false, and appends nothing, if the answer has a part that only
-// package proto encodes.
+// action; see StepResponse. It reports false, and appends nothing, if the answer has more parts
+// than that of a correct step.
 func AppendStepResponse(b []byte, shard uint32, r *fsm.StepResult, state string) ([]byte, bool) {
 	if r.Judgement != nil || r.RunViolation != nil || r.Held != nil || r.Context != nil || r.Rejected || r.OffModel || explanation(r.Outcome, nil) != "" {
 		return b, false
 	}
+	return appendPlain(b, shard, r, state), true
+}
+
+func appendPlain(b []byte, shard uint32, r *fsm.StepResult, state string) []byte {
 	b = appendUint(b, 3, r.Ref.Incarnation)
 	b = appendUint(b, 4, r.Ref.Seq)
 	b = appendString(b, 5, r.From)
@@ -61,7 +65,7 @@ func AppendStepResponse(b []byte, shard uint32, r *fsm.StepResult, state string)
 	b = appendUint(b, 16, uint64(shard))
 	b = appendUint(b, 17, r.Index)
 	b = appendBool(b, 100, r.Allowed)
-	return appendString(b, 230, r.Conformance), true
+	return appendString(b, 230, r.Conformance)
 }
 
 func stringSize(field protowire.Number, v string) int {

@@ -109,7 +109,7 @@ func (p *specState) misledBy(in *instance, seq uint64) (origin *typesv1.Origin) 
 func (s *Shard) settleForbidden(p *specState) {
 	for _, d := range p.deviations.Items() {
 		if _, known := p.model.Get(d.t); known && d.run != nil && d.reason != model.ReasonRunViolation {
-			p.deviations.Delete(d)
+			p.removeDeviation(d.t)
 		}
 	}
 }

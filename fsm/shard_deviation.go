@@ -80,9 +80,12 @@ func (s *Shard) noteConformance(p *specState, in *instance, c string) {
 	}
 }
 
-// deviationFor returns a copy of the deviation with the transition of an occurrence, or else a new one without steps.
-// The caller stores it. deviationFor returns nil if there is no room.
+// deviationFor returns the deviation with the transition of an occurrence, for the caller to change. If there is none,
+// it adds one without steps, or returns nil if there is no room.
 func (s *Shard) deviationFor(p *specState, o occurrence) *deviation {
+	if d := p.unshared[o.t]; d != nil {
+		return d
+	}
 	d := &deviation{t: o.t, verdict: typesv1.Verdict_VERDICT_OK, first: o.ref, firstAt: o.at, firstEvent: o.event, last: o.ref, lastAt: o.at, lastEvent: o.event}
 	if old, ok := p.deviations.Get(d); ok {
 		*d = *old
@@ -92,7 +95,14 @@ func (s *Shard) deviationFor(p *specState, o occurrence) *deviation {
 		}
 		p.makeRoom()
 	}
+	p.deviations.Set(d)
+	p.unshared[d.t] = d
 	return d
+}
+
+func (p *specState) removeDeviation(t model.Transition) {
+	p.deviations.Delete(&deviation{t: t})
+	delete(p.unshared, t)
 }
 
 // countDeviation counts a judged step, and hands its transition to the catalog if it is new to this shard.
@@ -101,7 +111,7 @@ func (s *Shard) countDeviation(p *specState, o occurrence) {
 	if d == nil {
 		return
 	}
-	if d.verdict == typesv1.Verdict_VERDICT_OK && p.deviations.Len() < MaxDeviations { // no step with it was judged before
+	if d.verdict == typesv1.Verdict_VERDICT_OK && (d.count == 0 || p.deviations.Len() < MaxDeviations) { // no step with it was judged before
 		s.handOver(p, o, j)
 	}
 	graver := d.verdict == typesv1.Verdict_VERDICT_OK || worse(d.verdict, j.GetVerdict()) != d.verdict
@@ -113,7 +123,6 @@ func (s *Shard) countDeviation(p *specState, o occurrence) {
 		d.verdict, d.reason, d.explanation, d.grade = j.GetVerdict(), j.GetReason(), j.GetExplanation(), j.GetGrade()
 	}
 	s.addOccurrence(d, o)
-	p.deviations.Set(d)
 }
 
 // countLearned counts a forbidden step that a learning model took. The verdict of the step stays OK.
@@ -133,28 +142,28 @@ func (s *Shard) countLearned(p *specState, o occurrence) {
 		}
 		d.last, d.lastAt, d.lastEvent = o.ref, o.at, o.event
 	}
-	p.deviations.Set(d)
 }
 
 // countConsequence counts a forbidden step under its origin. The origin may still await its verdict, or be counted on
 // another shard since a restore: then its deviation begins here without steps of its own.
 func (s *Shard) countConsequence(p *specState, in *instance, o occurrence) {
 	first := occurrence{ref: o.ref, t: transitionOf(o.origin.GetTransition()), at: o.at, event: o.event}
-	if seq := o.origin.GetSeq(); in.history.has(seq) {
+	if seq := o.origin.GetSeq(); p.unshared[first.t] == nil && in.history.has(seq) {
 		first = s.occurrenceAt(p, o.ref.Key, in, seq)
 	}
 	d := s.deviationFor(p, first)
-	if s.looksUp(p) && o.proof == nil && conformance.Of(p.factsOf(d)) != conformance.Forbidden {
+	switch {
+	case conformance.Of(p.factsOf(d)) == conformance.Forbidden:
+	case o.proof != nil:
+		d.run = cmp.Or(d.run, o.proof)
+	case s.looksUp(p):
 		_, reason := p.table().Find(d.t)
 		j := p.lookedUp(d.t, reason)
 		d.verdict, d.reason, d.explanation, d.grade = j.GetVerdict(), reason, "", j.GetGrade()
 	}
-	if conformance.Of(p.factsOf(d)) != conformance.Forbidden {
-		d.run = cmp.Or(d.run, o.proof)
-	}
-	d.consequences = deviationsum.Consequences(d.consequences, &typesv1.Consequences{Count: 1, Examples: []*typesv1.Transition{transitionProto(o.t)}})
+	d.consequences++
+	d.examples = deviationsum.WithExample(d.examples, o.t)
 	d.storedAt = o.at
-	p.deviations.Set(d)
 }
 
 // addOccurrence counts a step of a deviation. Neither steps nor verdicts arrive in the order in which the steps
@@ -174,9 +183,14 @@ func (s *Shard) addOccurrence(d *deviation, o occurrence) {
 	}
 }
 
-// handOver sends a new deviation to the catalog. A flood of ever new names is kept from it once it has filled the list.
+// floodFrom is how many deviations make a flood.
+const floodFrom = 256
+
+// handOver sends a new deviation to the catalog. It keeps a flood of ever new names from it. The catalog judges the
+// deviations of a learned model together, and so gets those for longer.
 func (s *Shard) handOver(p *specState, o occurrence, j *typesv1.Judgement) {
-	if p.overflow != nil && !p.namesKnown(o.t) {
+	flood := p.overflow != nil || s.looksUp(p) && p.deviations.Len() > floodFrom
+	if flood && !p.namesKnown(o.t) {
 		return
 	}
 	s.send(&statev1.OutboxItem{Spec: p.key.Proto(), Transition: transitionProto(o.t), Deviation: &statev1.Deviation{
@@ -190,6 +204,14 @@ func (p *specState) namesKnown(t model.Transition) bool {
 	return known(t.From) && known(t.To) && p.table().HasAction(t.Action)
 }
 
+// consequencesMessage returns nil for a deviation without consequences.
+func (d *deviation) consequencesMessage() *typesv1.Consequences {
+	if d.consequences == 0 {
+		return nil
+	}
+	return &typesv1.Consequences{Count: d.consequences, Examples: d.examples}
+}
+
 // lastStored returns when the newest step or consequence of a deviation was stored.
 func (d *deviation) lastStored() int64 { return max(d.storedAt, d.lastAt) }
 
@@ -201,7 +223,7 @@ func (p *specState) factsOf(d *deviation) conformance.Facts {
 // listedAs returns the conformance of a deviation together with the runs that had it.
 func (p *specState) listedAs(d *deviation) string {
 	f := p.factsOf(d)
-	f.Proven = d.run != nil || d.consequences != nil
+	f.Proven = d.run != nil || d.consequences > 0
 	return conformance.Of(f)
 }
 
@@ -228,7 +250,7 @@ func (p *specState) makeRoom() {
 		return model.Compare(a.t, b.t)
 	})
 	for _, d := range all[:len(all)-MaxDeviations*9/10] {
-		gone := &statev1.OverflowRecord{Steps: d.count + d.consequences.GetCount(), LastStoredTime: d.lastStored()}
+		gone := &statev1.OverflowRecord{Steps: d.count + d.consequences, LastStoredTime: d.lastStored()}
 		switch p.listedAs(d.deviation) {
 		case conformance.Forbidden:
 			gone.ForbiddenSteps = gone.Steps
@@ -236,7 +258,7 @@ func (p *specState) makeRoom() {
 			gone.UnclearSteps = gone.Steps
 		}
 		p.overflow = deviationsum.Overflow(p.overflow, gone)
-		p.deviations.Delete(d.deviation)
+		p.removeDeviation(d.t)
 	}
 }
 

@@ -47,6 +47,8 @@ type specState struct {
 	pending        versioned.Set
 	pendingVersion uint64
 	deviations     *btree.BTreeG[*deviation]
+	// unshared has the deviations that no snapshot shares, and that may therefore change in place.
+	unshared map[model.Transition]*deviation
 	// overflow is immutable. It is nil until deviations have had to make room for others.
 	overflow *statev1.OverflowRecord
 	// frontiers is frontierTable in the form in which followStep uses it. Both are nil until the specification
@@ -62,7 +64,7 @@ type specState struct {
 	droppedAt int64
 }
 
-// deviation counts a distinct deviating transition. Values are immutable.
+// deviation counts a distinct deviating transition. Values are immutable, except as deviationFor allows.
 type deviation struct {
 	t                   model.Transition
 	verdict             typesv1.Verdict
@@ -80,8 +82,9 @@ type deviation struct {
 	// run belongs to the shard. It is set if only the run of an instance proved that the specification forbids
 	// the step.
 	run *statev1.RunViolationRecord
-	// consequences and storedAt belong to the shard too; see countConsequence and lastStored.
-	consequences *typesv1.Consequences
+	// consequences, their examples and storedAt belong to the shard too; see countConsequence and lastStored.
+	consequences uint64
+	examples     []*typesv1.Transition
 	storedAt     int64
 }
 
@@ -90,6 +93,7 @@ func newSpecState(key SpecKey) *specState {
 		key: key, mode: typesv1.ModelMode_MODEL_MODE_UNSPECIFIED,
 		model: versioned.NewSet(), accepted: versioned.NewSet(), learned: versioned.NewSet(), pending: versioned.NewSet(),
 		deviations: newTree(func(a, b *deviation) bool { return model.Compare(a.t, b.t) < 0 }),
+		unshared:   map[model.Transition]*deviation{},
 	}
 }
 
@@ -108,6 +112,7 @@ func (p *specState) define(d *typesv1.Specification) {
 }
 
 func (p *specState) clone() *specState {
+	clear(p.unshared)
 	c := *p
 	c.specified, c.accepted = nil, p.accepted.Clone()
 	c.model, c.learned, c.pending, c.deviations = p.model.Clone(), p.learned.Clone(), p.pending.Clone(), p.deviations.Copy()

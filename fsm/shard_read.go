@@ -204,13 +204,17 @@ type DeviationView struct {
 // Deviations lists the distinct deviating transitions of a namespace; an empty
 // spec matches all.
 func (s *Shard) Deviations(namespace, spec string) []DeviationView {
-	// Deviations and definitions are immutable, so that thousands of explanations need not delay Apply.
+	// The explanations are made from copies, so that thousands of them do not delay Apply.
 	var versions []*specState
 	var deviations [][]*deviation
 	s.mu.RLock()
 	for _, p := range s.sortedSpecs() {
 		if p.key.Namespace == namespace && (spec == "" || p.key.Name == spec) && p.deviations.Len() > 0 {
-			versions, deviations = append(versions, new(*p)), append(deviations, p.deviations.Items())
+			copies := p.deviations.Items()
+			for i, d := range copies {
+				copies[i] = new(*d)
+			}
+			versions, deviations = append(versions, new(*p)), append(deviations, copies)
 		}
 	}
 	s.mu.RUnlock()
@@ -228,7 +232,7 @@ func (p *specState) deviationView(d *deviation) DeviationView {
 		Spec: p.key, Transition: d.t, Verdict: d.verdict, Reason: d.reason, Explanation: d.explanation, Grade: d.grade, Count: d.count,
 		First: d.first, Last: d.last, FirstAt: time.Unix(0, d.firstAt), LastAt: time.Unix(0, d.lastAt),
 		FirstEvent: eventTime(d.firstEvent), LastEvent: eventTime(d.lastEvent),
-		Conformance: p.listedAs(d), Consequences: d.consequences, LastStored: time.Unix(0, d.lastStored()),
+		Conformance: p.listedAs(d), Consequences: d.consequencesMessage(), LastStored: time.Unix(0, d.lastStored()),
 	}
 	v.Allowed = v.Conformance == conformance.New
 	if d.explanation == "" && d.reason != "" {

@@ -35,7 +35,7 @@ func (s *Shard) settleReviews(p *specState, content *statev1.ModelContent) {
 		if d, ok := p.deviations.Get(&deviation{t: t}); ok && (d.run == nil || p.mode == typesv1.ModelMode_MODEL_MODE_SEALED && d.reason != model.ReasonRunViolation) {
 			// Until the model is sealed, a deviation with run set stays: the specification forbids its transition,
 			// although the model has it.
-			p.deviations.Delete(d)
+			p.removeDeviation(t)
 		}
 		if p.pending.Retire(t, p.pendingVersion+1) {
 			pendingVersion = p.pendingVersion + 1
@@ -67,7 +67,7 @@ func (p *specState) accept(list []*typesv1.Transition) {
 	p.accepted.RemoveFunc(func(uint64) bool { return true })
 	for _, t := range list {
 		p.accepted.Add(transitionOf(t), 1)
-		p.deviations.Delete(&deviation{t: transitionOf(t)})
+		p.removeDeviation(transitionOf(t))
 	}
 	p.derived = &derived{}
 }

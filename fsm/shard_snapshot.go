@@ -119,7 +119,7 @@ func (d *deviation) record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
 		Transition: transitionProto(d.t), Verdict: d.verdict, Reason: d.reason, Explanation: d.explanation, Grade: d.grade, Count: d.count,
 		First: d.first.Proto(), FirstTime: d.firstAt, Last: d.last.Proto(), LastTime: d.lastAt, Order: d.order, Joint: d.joint, RunViolation: d.run,
-		FirstEventTime: d.firstEvent, LastEventTime: d.lastEvent, Consequences: d.consequences, LastStoredTime: d.storedAt,
+		FirstEventTime: d.firstEvent, LastEventTime: d.lastEvent, Consequences: d.consequencesMessage(), LastStoredTime: d.storedAt,
 	}}}
 }
 

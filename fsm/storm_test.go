@@ -98,7 +98,7 @@ func TestAFloodOfNamesHidesNoBug(t *testing.T) {
 	if steps != 2*flood+3 || len(listed) > MaxDeviations || !listed["early"] || !listed["late"] || !listed["typo"] {
 		t.Errorf("%d steps in %d deviations; early %t, late %t, typo %t", steps, len(listed), listed["early"], listed["late"], listed["typo"])
 	}
-	if n := s.Stats().Outbox; n > MaxDeviations+1 {
+	if n := s.Stats().Outbox; n != floodFrom+1 {
 		t.Errorf("the catalog gets %d deviations", n)
 	}
 	if _, ok := s.records.pack(s.record(Key{"default", "typo"})); !ok {
@@ -107,6 +107,17 @@ func TestAFloodOfNamesHidesNoBug(t *testing.T) {
 	s.records, s.live = newRecords(), 0 // they would only make the snapshot slow
 	if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil || !proto.Equal(s.Overflow("default", "")[0].Counts, overflow[0].Counts) {
 		t.Errorf("the snapshot has the overflow %v: %v", s.Overflow("default", ""), err)
+	}
+}
+
+func TestASnapshotKeepsItsCounts(t *testing.T) {
+	l, s := newLookedUp(t, order())
+	l.run("a", "pay", "payed", "ship", "shipped")
+	want, snap := hash(t, s), s.Snapshot()
+	defer snap.Release()
+	l.run("b", "pay", "payed", "ship", "sent")
+	if _, got, err := HashOf(snap); err != nil || got != want || s.Deviations("default", "")[0].Consequences.GetCount() != 2 {
+		t.Errorf("a later step changed the snapshot, or was not counted: %v", err)
 	}
 }
 

@@ -4,6 +4,7 @@ package deviationsum
 import (
 	"slices"
 
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -16,16 +17,22 @@ func Consequences(a, b *typesv1.Consequences) *typesv1.Consequences {
 	if b == nil {
 		return a
 	}
-	sum := &typesv1.Consequences{Count: a.GetCount() + b.GetCount(), Examples: slices.Clip(a.GetExamples())}
+	sum := &typesv1.Consequences{Count: a.GetCount() + b.GetCount(), Examples: a.GetExamples()}
 	for _, t := range b.GetExamples() {
-		same := func(e *typesv1.Transition) bool {
-			return e.GetFrom() == t.GetFrom() && e.GetAction() == t.GetAction() && e.GetTo() == t.GetTo()
-		}
-		if len(sum.Examples) < maxExamples && !slices.ContainsFunc(sum.Examples, same) {
-			sum.Examples = append(sum.Examples, t)
-		}
+		sum.Examples = WithExample(sum.Examples, model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()})
 	}
 	return sum
+}
+
+// WithExample returns the examples of consequences with one more, if it is new and there is room. It does not change them.
+func WithExample(examples []*typesv1.Transition, t model.Transition) []*typesv1.Transition {
+	same := func(e *typesv1.Transition) bool {
+		return e.GetFrom() == t.From && e.GetAction() == t.Action && e.GetTo() == t.To
+	}
+	if len(examples) >= maxExamples || slices.ContainsFunc(examples, same) {
+		return examples
+	}
+	return append(slices.Clip(examples), &typesv1.Transition{From: t.From, Action: t.Action, To: t.To})
 }
 
 // Overflow returns the sum of two counts, either of which may be nil. It changes neither.

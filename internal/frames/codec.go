@@ -5,6 +5,7 @@
 package frames
 
 import (
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc/encoding"
@@ -38,20 +39,34 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return c.CodecV2.Unmarshal(data, v)
 }
 
-const (
-	// bufferBytes is the capacity of a new buffer.
-	bufferBytes = 4 << 10
-	// maxPooledBytes is the capacity above which a buffer is not used again.
-	maxPooledBytes = 256 << 10
+// sizes are the capacities of new buffers, and buffers has a pool for each. The first pool also takes buffers
+// that have grown by themselves, up to the last size.
+var (
+	sizes   = [...]int{4 << 10, 32 << 10, 256 << 10}
+	buffers [len(sizes)]sync.Pool
 )
 
-var buffers = sync.Pool{New: func() any {
-	b := make([]byte, 0, bufferBytes)
-	return &b
-}}
-
 // Buffer returns an empty buffer for the Data of a Raw that is to be sent.
-func Buffer() []byte { return (*buffers.Get().(*[]byte))[:0] }
+func Buffer() []byte { return bufferOf(0) }
+
+func bufferOf(class int) []byte {
+	if b, ok := buffers[class].Get().(*[]byte); ok {
+		return (*b)[:0]
+	}
+	return make([]byte, 0, sizes[class])
+}
+
+// roomy returns a buffer with the content of b, which it takes over. If b is more than half full, that is a larger
+// buffer from a pool: append would allocate several times the size of a large message on the way to it.
+func roomy(b []byte) []byte {
+	class := slices.IndexFunc(sizes[:], func(size int) bool { return size > cap(b) })
+	if class < 0 || len(b) <= cap(b)/2 {
+		return b
+	}
+	larger := append(bufferOf(class), b...)
+	pool{}.Put(new(b))
+	return larger
+}
 
 // pool receives the buffers that gRPC has sent.
 type pool struct{}
@@ -62,7 +77,7 @@ func (pool) Get(length int) *[]byte {
 }
 
 func (pool) Put(b *[]byte) {
-	if cap(*b) <= maxPooledBytes {
-		buffers.Put(b)
+	if cap(*b) <= sizes[len(sizes)-1] {
+		buffers[max(slices.Index(sizes[:], cap(*b)), 0)].Put(b)
 	}
 }

@@ -37,6 +37,7 @@ func NewOutbox(limit int) *Outbox { return &Outbox{Ready: signal.NewWake(), limi
 func (o *Outbox) Add(tag uint64, field protowire.Number, body func([]byte) ([]byte, error)) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.data = roomy(o.data)
 	data := o.data
 	if data == nil {
 		data = Buffer()

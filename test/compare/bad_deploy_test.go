@@ -62,7 +62,7 @@ func BenchmarkBadDeploy(b *testing.B) {
 
 // cost sends orders, and returns the microseconds that the servers used for each step, the initialisation included.
 func (d deploy) cost(b *testing.B, c *cluster, m client.Manager) float64 {
-	const inFlight, ordersEach, steps = 256, 12, 7
+	const inFlight, ordersEach, steps = 256, 4, 7
 	s := &typesv1.Specification{Name: d.name, FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}
 	for i := range steps {
 		s.Transitions = append(s.Transitions, &typesv1.Transition{From: fmt.Sprint("status-", i), Action: fmt.Sprint("action-", i), To: fmt.Sprint("status-", i+1)})
