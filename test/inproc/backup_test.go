@@ -29,6 +29,7 @@ func silent(int) {}
 // TestRestoreIntoAnotherCluster takes a backup under load, and restores it into a cluster with another number of nodes and
 // shards.
 func TestRestoreIntoAnotherCluster(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*Patience)
 	defer cancel()
 	old := Start(t, Options{Nodes: 3, Shards: 3})
@@ -140,6 +141,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 
 // TestBackupSurvivesFailures loses a node while a backup is taken, and one while it is restored.
 func TestBackupSurvivesFailures(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*Patience)
 	defer cancel()
 	old := Start(t, Options{Nodes: 3, Shards: 2})

@@ -25,6 +25,7 @@ func runExample(t *testing.T, binary, address string, args ...string) string {
 // TestExamples builds the programs of examples/, runs them against a cluster, and compares their
 // output with the documented one.
 func TestExamples(t *testing.T) {
+	t.Parallel()
 	bin := t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", bin, "../../examples/...").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
