@@ -126,6 +126,7 @@ func away(name string) func(*spexv1.GetStatusResponse) {
 // TestOneNodeIsBrokenAtATime: there is no fault while a node is down, whether it was down
 // before the drill or has not returned after the last fault.
 func TestOneNodeIsBrokenAtATime(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		arrange func(*fakeCluster, *testBreaker)
@@ -218,6 +219,7 @@ func TestInterruptedFault(t *testing.T) {
 // TestAgreement: the replicas of a group agree if all of them reported one state at one
 // index, and not if they could not be compared.
 func TestAgreement(t *testing.T) {
+	t.Parallel()
 	replica := func(st *spexv1.GetStatusResponse, i int) *spexv1.ReplicaStatus {
 		return st.GetShards()[0].GetReplicas()[i]
 	}

@@ -161,6 +161,7 @@ func (*provingBreaker) Proof(target string) string { return target + " was seen"
 // TestNodesThatGoOnAnswering: a node that still answers was not broken, whatever the
 // Breaker reports.
 func TestNodesThatGoOnAnswering(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		kind   FaultKind

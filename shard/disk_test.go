@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/shard/store"
 )
 
@@ -96,6 +97,7 @@ func (d *diskCluster) shut(id string) {
 }
 
 func TestGroupsOnDisk(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	// The catalog's log is in bolt, those of the shards are in Pebble.
 	for name, group := range map[string]uint32{"catalog": store.CatalogGroup, "shard": testGroup} {

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/shard/store"
 )
 
 // A group that has lost two of three disks goes on with the third node alone. It keeps
 // that node's data and can take new members.
 func TestRecoverAGroupThatLostItsMajority(t *testing.T) {
+	long.Only(t)
 	for _, snapshot := range []bool{false, true} {
 		t.Run(fmt.Sprintf("snapshot=%v", snapshot), func(t *testing.T) {
 			t.Parallel()

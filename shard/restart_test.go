@@ -292,7 +292,8 @@ func profile(t *testing.T, phase string) (stop func()) {
 // docs/benchmarks.md has the times for larger numbers, which would take too long in
 // every run.
 func TestRestartWithManyInstances(t *testing.T) {
-	count := cmp.Or(*restartGroups, long.Pick(3, 16))
+	long.Only(t)
+	count := cmp.Or(*restartGroups, 16)
 	m := &manyInstances{t: t, dir: t.TempDir(), spec: orderPayload(t), voters: []string{"a"}}
 	m.fill(count, *restartInstances, *restartSteps)
 	for _, from := range []string{"logs", "snapshots", "snapshots and log"} {

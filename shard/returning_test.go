@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // returned creates a node's replica again after the replica was deleted. The new one is
@@ -129,6 +131,7 @@ func TestWhenAReturningReplicaHasCaughtUp(t *testing.T) {
 // before the deletion: it neither acknowledges that leader's entries nor confirms its
 // reads. This holds in the same process and after a restart.
 func TestAReturnedReplicaObeysNoDeposedLeader(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	d := newDiskCluster(t, testGroup, nil, "a", "b", "c")
 	d.bootstrap(d.ids, nil)

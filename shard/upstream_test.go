@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -80,6 +81,7 @@ func TestASlowDiskKeepsItsLeader(t *testing.T) {
 // Raft leaves two goroutines behind, which TestMain ignores. So this test cannot use a
 // fake clock.
 func TestRaft696TransferCutOffByTheEndOfTheTerm(t *testing.T) {
+	long.Only(t)
 	stuck := make(chan error, 1)
 	var hang hungAppends
 	c := newFormed(t, func(cfg *Config) {

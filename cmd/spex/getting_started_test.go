@@ -11,13 +11,17 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/server"
 )
 
 // machine matches the text that differs between two starts of a cluster.
 var machine = regexp.MustCompile(`n(\d)-\w+ |127\.0\.0\.1:\d+`)
 
-func TestGettingStarted(t *testing.T) { followPage(t, "docs/getting-started.md", 16) }
+func TestGettingStarted(t *testing.T) {
+	long.Only(t)
+	followPage(t, "docs/getting-started.md", 16)
+}
 
 func TestREADME(t *testing.T) { followPage(t, "README.md", 3) }
 

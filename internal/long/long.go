@@ -22,10 +22,10 @@ func Pick[T any](short, long T) T {
 	return short
 }
 
-// Only skips a test that has no short form, unless the long forms run.
+// Only skips a test that has no short form, unless the long forms run or the race detector does.
 func Only(t testing.TB) {
 	t.Helper()
-	if !enabled() {
+	if !enabled() && !raceDetector {
 		t.Skip("runs with SPEX_TEST_LONG=1")
 	}
 }
@@ -57,4 +57,10 @@ func Checks(t testing.TB, short int) {
 	}
 	set(strconv.Itoa(short))
 	t.Cleanup(func() { set(checks.DefValue) })
+}
+
+// AtOnce lets n tests run in parallel, unless -parallel says otherwise. It is for the TestMain of a package whose tests
+// mostly wait, which the default of Go ignores.
+func AtOnce(n int) {
+	_ = flag.Set("test.parallel", strconv.Itoa(n)) // never fails for a number; the command line is parsed later
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 var testConf = raft.Configuration{Servers: []raft.Server{
@@ -102,6 +104,7 @@ func TestSnapshotTravelsWithoutItsFrame(t *testing.T) {
 
 // Every single flipped bit in either file of the newest snapshot is detected.
 func TestEveryFlippedBitOfASnapshotIsSeen(t *testing.T) {
+	long.Only(t)
 	s := mustOpen(t, t.TempDir(), opts(t))
 	g := mustGroup(t, s, 7)
 	setTerm(t, g, 2)

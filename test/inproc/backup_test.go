@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -29,6 +30,7 @@ func silent(int) {}
 // TestRestoreIntoAnotherCluster takes a backup under load, and restores it into a cluster with another number of nodes and
 // shards.
 func TestRestoreIntoAnotherCluster(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*Patience)
 	defer cancel()
@@ -141,6 +143,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 
 // TestBackupSurvivesFailures loses a node while a backup is taken, and one while it is restored.
 func TestBackupSurvivesFailures(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*Patience)
 	defer cancel()

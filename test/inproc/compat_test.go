@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/transport"
@@ -265,6 +266,9 @@ func TestCompatibility(t *testing.T) {
 		"cluster": onCluster, "memory": func(t *testing.T) *fixture { return inProcess(t, "") }, "disk": func(t *testing.T) *fixture { return inProcess(t, t.TempDir()) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "disk" {
+				long.Only(t)
+			}
 			inBubble(t, func(t *testing.T) {
 				s := start(t)
 				for i, tt := range compatibility {

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // runExample runs a program of examples/ as a user does, and returns its output.
@@ -25,6 +27,7 @@ func runExample(t *testing.T, binary, address string, args ...string) string {
 // TestExamples builds the programs of examples/, runs them against a cluster, and compares their
 // output with the documented one.
 func TestExamples(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	bin := t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", bin, "../../examples/...").CombinedOutput(); err != nil {

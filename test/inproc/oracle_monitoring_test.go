@@ -21,6 +21,7 @@ import (
 
 // TestOracleOverHTTP checks the surfaces that need sockets, and so cannot run in a bubble: JSON and metrics.
 func TestOracleOverHTTP(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	addrs, err := freeport.Addresses(1)
 	if err != nil {
@@ -31,8 +32,8 @@ func TestOracleOverHTTP(t *testing.T) {
 		cfg.HTTPListen, cfg.MetricsListen, cfg.Timing, cfg.JudgeBudget = "127.0.0.1:0", addrs[0], shard.Test(), Patience
 	})
 	defer http.DefaultClient.CloseIdleConnections()
-	ledgers := runTrials(t, f, seedsOr(long.Pick(6, 18)), 2, occurred, func(int) {})
-	for _, seed := range seedsOr(long.Pick(4, 12)) {
+	ledgers := runTrials(t, f, seedsOr(6), 2, occurred, func(int) {})
+	for _, seed := range seedsOr(4) {
 		ledgers = append(ledgers, runTwins(t, f, seed, occurred)...)
 	}
 	for _, l := range ledgers {

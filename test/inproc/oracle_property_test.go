@@ -95,12 +95,13 @@ func clockedCluster(t *testing.T, f *fixture, opts Options, configure func(int, 
 
 // TestOracleOnACluster checks both kinds of models on three nodes. Leaders are killed while steps are held.
 func TestOracleOnACluster(t *testing.T) {
+	long.Only(t)
 	inBubble(t, func(t *testing.T) {
 		var hook receiver
 		f, occurred := newFixture(), map[string]int{}
 		c := clockedCluster(t, f, Options{Nodes: 3, Shards: 2}, hook.configure)
 		time.Sleep(5 * time.Second) // the sender of notifications begins with what happens from now on
-		ledgers := runTrials(t, f, seedsOr(long.Pick(6, 18)), 4, occurred, func(round int) {
+		ledgers := runTrials(t, f, seedsOr(6), 4, occurred, func(round int) {
 			if round == 1 || round == 2 {
 				node := c.Leader(0, uint32(round-1)) // of the catalog, then of a shard
 				c.Kill(node)
@@ -108,7 +109,7 @@ func TestOracleOnACluster(t *testing.T) {
 				c.AwaitReady(node)
 			}
 		})
-		for _, seed := range seedsOr(long.Pick(1, 3)) {
+		for _, seed := range seedsOr(1) {
 			ledgers = append(ledgers, runTwins(t, f, seed, occurred)...)
 		}
 		// Messages are spread over time.

@@ -6,13 +6,17 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // TestPlacementThroughTheAPI does what an operator does, with a client: it reads the plan, moves
 // leaderships, drains a node and activates it again, adds a node, and decommissions one.
-func TestPlacementThroughTheAPI(t *testing.T) { inBubble(t, testPlacementThroughTheAPI) }
+func TestPlacementThroughTheAPI(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testPlacementThroughTheAPI)
+}
 
 func testPlacementThroughTheAPI(t *testing.T) {
 	c := Start(t, Options{Shards: 4, Configure: quickPlacement})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster"
+	"github.com/spexio/spex/internal/long"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
 )
@@ -188,7 +189,10 @@ func groupsOnDisk(t *testing.T, c *Cluster, node int) []string {
 // TestReplicasFollowTheNodes: a cluster grows from three nodes to five, and shrinks to three again,
 // without two of the first nodes. Meanwhile clients write. Every acknowledged step is stored
 // exactly once. The removed nodes keep no shard, and cannot join again (H12).
-func TestReplicasFollowTheNodes(t *testing.T) { inBubble(t, testReplicasFollowTheNodes) }
+func TestReplicasFollowTheNodes(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testReplicasFollowTheNodes)
+}
 
 func testReplicasFollowTheNodes(t *testing.T) {
 	c := Start(t, Options{Shards: 5, Configure: quickPlacement})
@@ -234,7 +238,10 @@ func testReplicasFollowTheNodes(t *testing.T) {
 // TestDeadNodeIsReplaced: a node is silent for longer than DeadAfter, and the cluster replaces its
 // replicas on other nodes while clients write. When the node returns, it deletes its old replicas
 // and gets its share again.
-func TestDeadNodeIsReplaced(t *testing.T) { inBubble(t, testDeadNodeIsReplaced) }
+func TestDeadNodeIsReplaced(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testDeadNodeIsReplaced)
+}
 
 func testDeadNodeIsReplaced(t *testing.T) {
 	c := Start(t, Options{Nodes: 4, Shards: 4, Configure: func(node int, cfg *server.Config) {
@@ -396,7 +403,10 @@ func testDrainedNodeLeadsNothing(t *testing.T) {
 // TestNodesRestartWhileReplicasMove: while replicas move, the joining node, the leader of the
 // catalog and another node are killed and restarted, one after the other. Afterwards all replicas
 // are in place.
-func TestNodesRestartWhileReplicasMove(t *testing.T) { inBubble(t, testNodesRestartWhileReplicasMove) }
+func TestNodesRestartWhileReplicasMove(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testNodesRestartWhileReplicasMove)
+}
 
 func testNodesRestartWhileReplicasMove(t *testing.T) {
 	c := Start(t, Options{Shards: 6, Configure: func(node int, cfg *server.Config) {

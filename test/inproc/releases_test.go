@@ -49,10 +49,13 @@ func shops(c *Cluster) []*shop {
 // TestTwoReleasesUnderLoad: during a deployment, two releases of a program apply their
 // specification at each start. Spex always judges the instances of a release by the specification
 // of that release.
-func TestTwoReleasesUnderLoad(t *testing.T) { inBubble(t, testTwoReleasesUnderLoad) }
+func TestTwoReleasesUnderLoad(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testTwoReleasesUnderLoad)
+}
 
 func testTwoReleasesUnderLoad(t *testing.T) {
-	rounds := long.Pick(20, 100)
+	rounds := 100
 	c := Start(t, Options{Shards: 2})
 	two := shops(c)
 	specs := map[string]func(*typesv1.Specification){"own": isModel, "learned": nil}

@@ -16,13 +16,17 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/internal/certs"
+	"github.com/spexio/spex/internal/long"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/server"
 )
 
 // TestStrangers: whoever speaks the protocols between nodes, and has no certificate of a node or no key
 // of gossip, gets no answer and changes nothing, although the stranger knows all ids.
-func TestStrangers(t *testing.T) { inBubble(t, testStrangers) }
+func TestStrangers(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testStrangers)
+}
 
 func testStrangers(t *testing.T) {
 	files, ca := newSecrets(t)

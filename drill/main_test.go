@@ -1,0 +1,12 @@
+package drill
+
+import (
+	"testing"
+
+	"github.com/spexio/spex/internal/long"
+)
+
+func TestMain(m *testing.M) {
+	long.AtOnce(16)
+	m.Run()
+}
