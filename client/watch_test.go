@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -245,6 +246,7 @@ func TestWatchGoesOnAfterEachReport(t *testing.T) {
 
 // The client leaves a silent server after two heartbeats.
 func TestWatchLeavesASilentServer(t *testing.T) {
+	long.Only(t)
 	w := newWatchNet(t, "a:1", "b:1")
 	w.nodes["a:1"].conduct = func(_ *spexv1.WatchRequest, s grpc.ServerStreamingServer[spexv1.WatchResponse]) (bool, error) {
 		<-s.Context().Done()

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -45,6 +46,7 @@ type walk struct {
 // computes for its whole run, and the shard finds the violations that Follow finds. This holds whatever the
 // instances do, however often the shard is restored from a snapshot, and also when the history is not kept.
 func TestFrontiersEqualTheModels(t *testing.T) {
+	long.Only(t)
 	tally := map[string]int{}
 	property := func(rt *rapid.T) {
 		l, s := newShardLog(t)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -51,6 +52,7 @@ func busyCatalog(t testing.TB) (*log, *Catalog) {
 // TestSnapshotDamage cuts a snapshot at every byte and flips bits in every byte: the restore fails with
 // ErrSnapshot, and the state does not change.
 func TestSnapshotDamage(t *testing.T) {
+	long.Only(t)
 	for name, make := range map[string]func() (good, target applier){
 		"shard": func() (applier, applier) {
 			_, good := busyShard(t)

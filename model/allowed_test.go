@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/lts/explain"
 )
 
@@ -57,6 +58,7 @@ func allSteps(y *tiny) []Transition {
 // transitions is allowed. A step is not allowed if it gives the model a run that the specification
 // forbids. Which transitions were seen makes no difference.
 func TestAllowedDoesNotDependOnWhatWasSeen(t *testing.T) {
+	long.Only(t)
 	r := rand.New(rand.NewPCG(5, 4))
 	tally := map[string]int{}
 	for range 400 {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -56,6 +57,7 @@ type world struct {
 // are equivalent and models that are not, in the checker of a model and in one that
 // shares what was computed for a smaller model.
 func TestBruteRules(t *testing.T) {
+	long.Only(t)
 	w := &world{T: t, r: rand.New(rand.NewPCG(20, *seedFlag)), tally: map[string]int{}}
 	for w.tally["additions"] < *additionsFlag {
 		w.y = drawTiny(w.r)

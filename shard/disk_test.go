@@ -149,6 +149,7 @@ func TestGroupsOnDisk(t *testing.T) {
 }
 
 func TestManyCallersOnDisk(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	d := newDiskCluster(t, testGroup, nil, "a", "b", "c")
 	d.bootstrap(d.ids, nil)

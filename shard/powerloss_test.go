@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -342,6 +343,7 @@ var powerSeeds = flag.Int("power-seeds", 4, "seeds of the test of power losses")
 // Nodes lose power at random moments, alone or together, while others are cut off and
 // disks are slow. No acknowledged command is lost, and none takes effect twice.
 func TestPowerLossLosesNoAnswer(t *testing.T) {
+	long.Only(t)
 	for seed := range uint64(*powerSeeds) {
 		if faults := loseAtRandom(t, seed, nil); len(faults) > 0 {
 			t.Errorf("seed %d: %v", seed, faults)

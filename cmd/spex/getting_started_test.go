@@ -23,7 +23,10 @@ func TestGettingStarted(t *testing.T) {
 	followPage(t, "docs/getting-started.md", 16)
 }
 
-func TestREADME(t *testing.T) { followPage(t, "README.md", 3) }
+func TestREADME(t *testing.T) {
+	long.Only(t)
+	followPage(t, "README.md", 3)
+}
 
 // followPage runs the commands of a page in their order against a cluster like that of spex dev, and
 // compares their output with the page. A line of three dots on the page stands for any lines.

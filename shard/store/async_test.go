@@ -12,6 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // heldDisk is a disk whose syncs of Pebble's log wait while it is held.
@@ -132,6 +134,7 @@ func TestHungSyncOfAnAsynchronousAppendIsFatal(t *testing.T) {
 
 // Asynchronous appends survive a power loss as far as they were reported as synced.
 func TestPowerLossKeepsAsynchronousAppends(t *testing.T) {
+	long.Only(t)
 	for seed := range uint64(4) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		dir, o, fs := t.TempDir(), opts(t), vfs.NewCrashableMem()

@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // filled creates a directory with both kinds of group in it and closes the store.
@@ -123,6 +125,7 @@ func TestOthersDirectoryIsRefused(t *testing.T) {
 // A missing part is detected, and so is a part that belongs to another group or
 // replica.
 func TestLostPartsAreRefused(t *testing.T) {
+	long.Only(t)
 	move := func(dir string, from, to string) error {
 		return os.Rename(filepath.Join(dir, from), filepath.Join(dir, to))
 	}
@@ -203,6 +206,7 @@ func TestStableStoreWithoutItsLogIsRefused(t *testing.T) {
 }
 
 func TestStateThatDoesNotFitIsRefused(t *testing.T) {
+	long.Only(t)
 	rows := []struct {
 		name  string
 		spoil func(t *testing.T, g *Group)

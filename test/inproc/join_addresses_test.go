@@ -3,13 +3,17 @@ package inproc
 import (
 	"testing"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/server"
 )
 
 // TestStaleJoinAddresses: nodes restart on other ports, and no node listens at the address in their
 // join setting. They find the others at the last known addresses, whether one node or all but one
 // have moved, and the others learn the new addresses (O4).
-func TestStaleJoinAddresses(t *testing.T) { inBubble(t, testStaleJoinAddresses) }
+func TestStaleJoinAddresses(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testStaleJoinAddresses)
+}
 
 func testStaleJoinAddresses(t *testing.T) {
 	stale := false

@@ -271,7 +271,10 @@ func testDeadNodeIsReplaced(t *testing.T) {
 
 // TestLostInGossipStaysAVoter: a node that gossip reports as dead keeps its replicas and votes,
 // even if another node could take them. Only a silence of more than DeadAfter moves them.
-func TestLostInGossipStaysAVoter(t *testing.T) { inBubble(t, testLostInGossipStaysAVoter) }
+func TestLostInGossipStaysAVoter(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testLostInGossipStaysAVoter)
+}
 
 func testLostInGossipStaysAVoter(t *testing.T) {
 	c := Start(t, Options{Nodes: 4, Shards: 2, Configure: func(node int, cfg *server.Config) {
@@ -319,7 +322,10 @@ func members(st *spexv1.GetStatusResponse) string {
 // TestRemovedNodeIsTold: a node is cut off, and an operator removes it. The cluster replaces its
 // replicas at once. When the node can reach the others again, it learns that it was removed, and
 // ends.
-func TestRemovedNodeIsTold(t *testing.T) { inBubble(t, testRemovedNodeIsTold) }
+func TestRemovedNodeIsTold(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testRemovedNodeIsTold)
+}
 
 func testRemovedNodeIsTold(t *testing.T) {
 	c := Start(t, Options{Nodes: 4, Shards: 4, Configure: quickPlacement})
@@ -349,7 +355,10 @@ func testRemovedNodeIsTold(t *testing.T) {
 
 // TestDrainedNodeLeadsNothing: a draining node keeps its replicas, but leads neither shards nor the
 // catalog until it is active again.
-func TestDrainedNodeLeadsNothing(t *testing.T) { inBubble(t, testDrainedNodeLeadsNothing) }
+func TestDrainedNodeLeadsNothing(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testDrainedNodeLeadsNothing)
+}
 
 func testDrainedNodeLeadsNothing(t *testing.T) {
 	c := Start(t, Options{Shards: 6, Configure: quickPlacement})
