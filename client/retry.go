@@ -261,6 +261,10 @@ func (c *Client) backoff(n int) time.Duration {
 
 // sleep waits for d or the end of ctx.
 func sleep(ctx context.Context, d time.Duration) {
+	// No timer for no wait: under testing/synctest, a select on one that has expired can crash the race detector.
+	if d <= 0 {
+		return
+	}
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

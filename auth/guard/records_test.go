@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,20 +14,34 @@ import (
 	"github.com/spexio/spex/auth"
 )
 
+// auditLog is written by a guard's timers and read by the test.
+type auditLog struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (l *auditLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
 // records returns what a guard has written to its log since the last call.
-func records(out *bytes.Buffer) []string {
+func records(out *auditLog) []string {
 	synctest.Wait()
-	text := strings.TrimSuffix(out.String(), "\n")
-	out.Reset()
+	out.mu.Lock()
+	defer out.mu.Unlock()
+	text := strings.TrimSuffix(out.text.String(), "\n")
+	out.text.Reset()
 	if text == "" {
 		return nil
 	}
 	return strings.Split(text, "\n")
 }
 
-func startGuard(t *testing.T, mode Mode) (g *Guard, out *bytes.Buffer, stop func()) {
+func startGuard(t *testing.T, mode Mode) (g *Guard, out *auditLog, stop func()) {
 	t.Helper()
-	out = &bytes.Buffer{}
+	out = &auditLog{}
 	g, err := New(Config{Mode: mode, Holders: &book{}, Logger: slog.New(slog.NewTextHandler(out, nil))})
 	if err != nil {
 		t.Fatal(err)
