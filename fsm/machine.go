@@ -17,7 +17,7 @@ import (
 
 // FeatureLevel is the newest level of entries that this build can apply. A
 // leader proposes nothing above the level that the catalog allows.
-const FeatureLevel = 5
+const FeatureLevel = 6
 
 // levelCounts is the first feature level at which shards count transitions, and follow the runs of instances
 // while a model learns.
