@@ -6,6 +6,20 @@ plugins:
   - local: [go, tool, -modfile=tools/go.mod, protoc-gen-go-grpc]
     out: proto
     opt: paths=source_relative
+  # Codecs without reflection for the messages on the way of a step, and all that these contain. They do not check UTF-8.
+  - local: [go, tool, -modfile=tools/go.mod, protoc-gen-go-vtproto]
+    out: proto
+    strategy: all
+    opt:
+      - paths=source_relative
+      - features=size+marshal+unmarshal
+    types:
+      - spex.v1.TransitionBatchRequest
+      - spex.v1.TransitionBatchResponse
+      - spex.state.v1.Step
+      - spex.state.v1.InstanceRecord
+      - spex.state.v1.HistoryRecord
+      - spex.state.v1.WindowRecord
   # The gateway is a package of its own, so that clients do not inherit it.
   - local: [go, tool, -modfile=tools/go.mod, protoc-gen-grpc-gateway]
     out: proto/gateway
