@@ -12,6 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 )
@@ -21,12 +22,16 @@ const (
 	s3PartBytes  = 32 << 20
 	s3Scheme     = "s3://"
 	amazonServer = "https://s3.amazonaws.com"
+	// s3Attempts is how often minio-go sends a request that fails for a passing reason, about half a second apart. With
+	// more attempts its backoff would overflow.
+	s3Attempts = 35
 )
 
 // bucket is a backup.Store in a bucket of S3, or of a server that speaks like it.
 type bucket struct {
-	client *minio.Client
-	name   string
+	client    *minio.Client
+	transport *http.Transport
+	name      string
 	// prefix is empty or ends with a slash.
 	prefix string
 }
@@ -64,22 +69,29 @@ func openBucket(a *cli.App, target string, iam bool) (*bucket, error) {
 		providers = append(providers, &credentials.IAM{})
 	}
 	creds := credentials.NewChainCredentials(providers)
-	if v, err := creds.GetWithContext(&credentials.CredContext{Client: http.DefaultClient}); err != nil || v.AccessKeyID == "" {
+	if v, err := creds.GetWithContext(&credentials.CredContext{Client: &http.Client{Timeout: s3Silence}}); err != nil || v.AccessKeyID == "" {
 		hint := ", or use --s3-iam if this machine has a role"
 		if iam {
 			hint = ", and the machine has no role"
 		}
 		return nil, fmt.Errorf("there are no credentials for %s: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE and ~/.aws/credentials%s", target, hint)
 	}
-	c, err := minio.New(u.Host, &minio.Options{Creds: creds, Secure: u.Scheme == "https", Region: region, MaxRetries: 5})
+	transport, err := minio.DefaultTransport(u.Scheme == "https")
 	if err != nil {
 		return nil, err
 	}
-	return &bucket{client: c, name: name, prefix: prefix}, nil
+	transport.ResponseHeaderTimeout = 0 // the watchdog must see every silence, to count it
+	c, err := minio.New(u.Host, &minio.Options{Creds: creds, Secure: u.Scheme == "https", Region: region, MaxRetries: s3Attempts, Transport: watchdog{transport}})
+	if err != nil {
+		return nil, err
+	}
+	return &bucket{client: c, transport: transport, name: name, prefix: prefix}, nil
 }
 
-// Write sends a file in parts. The server shows it once it has all parts.
+// Write sends a file in parts, each with its checksum. The server shows it once it has all parts.
 func (b *bucket) Write(ctx context.Context, name string, fill func(io.Writer) error) error {
+	ctx, end := beginOperation(ctx)
+	defer end()
 	r, w := io.Pipe()
 	filled := make(chan error, 1)
 	go func() {
@@ -87,45 +99,63 @@ func (b *bucket) Write(ctx context.Context, name string, fill func(io.Writer) er
 		_ = w.CloseWithError(err)
 		filled <- err
 	}()
-	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, r, -1, minio.PutObjectOptions{PartSize: s3PartBytes, ContentType: "application/octet-stream"})
-	_ = r.CloseWithError(err)
-	// If the server failed first, its error also ended the writing.
-	if cause := <-filled; cause != nil && !errors.As(cause, &minio.ErrorResponse{}) {
+	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, r, -1, minio.PutObjectOptions{
+		PartSize: s3PartBytes, ContentType: "application/octet-stream",
+		// MD5 is the checksum that all servers know. To Google's, minio-go sends a file as one stream, which can have none.
+		SendContentMd5: !s3utils.IsGoogleEndpoint(*b.client.EndpointURL()),
+	})
+	_ = r.Close()
+	// If the server failed first, the closed pipe has ended the writing.
+	if cause := <-filled; cause != nil && (err == nil || !errors.Is(cause, io.ErrClosedPipe)) {
 		return cause
 	}
-	return b.explain(name, err)
+	return b.explain(ctx, name, err)
 }
 
-// Open opens a file. A server that drops the connection is asked for the rest.
+// Open opens a file. A server that drops the connection, or falls silent, is asked for the rest.
 func (b *bucket) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	o, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
-	if err == nil {
-		_, err = o.Stat()
+	ctx, end := beginOperation(ctx)
+	d := &download{bucket: b, ctx: ctx, end: end, name: name}
+	if err := d.request(); err != nil {
+		end()
+		return nil, err
 	}
-	if err != nil {
-		return nil, b.explain(name, err)
-	}
-	return o, nil
+	return d, nil
 }
 
 // List lists the files below a folder.
 func (b *bucket) List(ctx context.Context, folder string) (map[string]int64, error) {
+	ctx, end := beginOperation(ctx)
+	defer end()
 	if folder != "" {
 		folder += "/"
 	}
-	files := map[string]int64{}
-	for o := range b.client.ListObjects(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + folder, Recursive: true}) {
-		if o.Err != nil {
-			return nil, b.explain(folder, o.Err)
+	for attempt := 1; ; attempt++ {
+		files, err := b.list(ctx, folder)
+		if !errors.Is(err, errBrokeOff) || attempt == s3Breaks {
+			return files, b.explain(ctx, folder, err)
 		}
-		files[strings.TrimPrefix(o.Key, b.prefix)] = o.Size
 	}
-	return files, nil
+}
+
+func (b *bucket) list(ctx context.Context, folder string) (map[string]int64, error) {
+	files := map[string]int64{}
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + folder, Recursive: true}) {
+		if o.Err != nil {
+			return nil, o.Err
+		}
+		if !strings.HasSuffix(o.Key, "/") { // tools mark folders with such objects
+			files[strings.TrimPrefix(o.Key, b.prefix)] = o.Size
+		}
+	}
+	return files, ctx.Err()
 }
 
 // Remove removes a file.
 func (b *bucket) Remove(ctx context.Context, name string) error {
-	return b.explain(name, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
+	ctx, end := beginOperation(ctx)
+	defer end()
+	return b.explain(ctx, name, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
 }
 
 // String returns the address of a file.
@@ -133,9 +163,12 @@ func (b *bucket) String(name string) string {
 	return strings.TrimSuffix(s3Scheme+b.name+"/"+b.prefix+name, "/")
 }
 
-func (b *bucket) explain(name string, err error) error {
+func (b *bucket) explain(ctx context.Context, name string, err error) error {
 	if err == nil {
 		return nil
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
 	}
 	switch code := minio.ToErrorResponse(err).Code; code {
 	case "NoSuchKey":
