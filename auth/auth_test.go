@@ -78,15 +78,15 @@ func TestGrantsAsText(t *testing.T) {
 	}
 }
 
-var roles = []typesv1.Role{Reader, Writer, Owner, Operator, Admin}
+var roles = []typesv1.Role{Reader, Writer, Owner, Operator, Admin, Backup}
 
 func TestRolesIncludeOthers(t *testing.T) {
-	want := map[typesv1.Role]string{Reader: "r", Writer: "rw", Owner: "rwo", Operator: "rp", Admin: "rwopa"}
+	want := map[typesv1.Role]string{Reader: "r", Writer: "rw", Owner: "rwo", Operator: "rpb", Admin: "rwopab", Backup: "b"}
 	for have, may := range want {
 		got := ""
 		for i, role := range roles {
 			if Includes(have, role) {
-				got += "rwopa"[i : i+1]
+				got += "rwopab"[i : i+1]
 			}
 		}
 		if got != may || !Includes(have, Anybody) {

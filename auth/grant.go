@@ -18,9 +18,14 @@ const (
 	Owner    = typesv1.Role_ROLE_OWNER
 	Operator = typesv1.Role_ROLE_OPERATOR
 	Admin    = typesv1.Role_ROLE_ADMIN
+	// Backup takes backups, and includes no other role. Operator and Admin include it.
+	Backup = typesv1.Role_ROLE_BACKUP
 	// Anybody is the role of every caller that the cluster knows.
 	Anybody = typesv1.Role_ROLE_UNSPECIFIED
 )
+
+// lastRole is the role with the highest number.
+const lastRole = Backup
 
 // Everywhere is the namespace of a grant for all namespaces.
 const Everywhere = "*"
@@ -34,14 +39,19 @@ const (
 
 // Includes reports whether a caller with the role have may do what the role want may.
 func Includes(have, want typesv1.Role) bool {
-	if have == Operator {
-		return want == Operator || want == Reader || want == Anybody
+	switch have {
+	case Admin:
+		return true
+	case Operator:
+		return want == Operator || want == Backup || want == Reader || want == Anybody
+	case Reader, Writer, Owner:
+		return have >= want
 	}
-	return have >= want
+	return want == have || want == Anybody
 }
 
 // unscoped reports whether a role is always for the whole cluster.
-func unscoped(r typesv1.Role) bool { return r == Operator || r == Admin }
+func unscoped(r typesv1.Role) bool { return r == Backup || r == Operator || r == Admin }
 
 // RoleName returns the word for a role.
 func RoleName(r typesv1.Role) string {
@@ -56,8 +66,8 @@ func CheckGrants(grants []*typesv1.Grant) error {
 	}
 	for _, g := range grants {
 		switch {
-		case g.GetRole() < Reader || g.GetRole() > Admin:
-			return fmt.Errorf("the role %d does not exist: use reader, writer, owner, operator or admin", g.GetRole())
+		case g.GetRole() < Reader || g.GetRole() > lastRole:
+			return fmt.Errorf("the role %d does not exist: use reader, writer, owner, backup, operator or admin", g.GetRole())
 		case unscoped(g.GetRole()) && g.GetNamespace() != "" && g.GetNamespace() != Everywhere, unscoped(g.GetRole()) && len(g.GetSpecs()) > 0:
 			return fmt.Errorf("the role %s is for the whole cluster: name no namespace and no specification", RoleName(g.GetRole()))
 		case unscoped(g.GetRole()):
@@ -86,7 +96,7 @@ func ParseGrant(text string) (*typesv1.Grant, error) {
 	namespace, specs, some := strings.Cut(scope, "/")
 	role, known := typesv1.Role_value["ROLE_"+strings.ToUpper(name)]
 	if !known || role == 0 {
-		return nil, fmt.Errorf("grant %q: there is no role %q: use reader, writer, owner, operator or admin", text, name)
+		return nil, fmt.Errorf("grant %q: there is no role %q: use reader, writer, owner, backup, operator or admin", text, name)
 	}
 	plain, err := url.PathUnescape(namespace)
 	g := &typesv1.Grant{Role: typesv1.Role(role), Namespace: plain}

@@ -12,11 +12,11 @@ type Rights struct {
 	everywhere scopes
 	// namespaces has the namespaces that a grant names. Grants for all namespaces are part of each.
 	namespaces map[string]*scopes
-	limits     [Admin + 1]map[string][]string
+	limits     [lastRole + 1]map[string][]string
 }
 
 // scopes has the scope of each role in one namespace.
-type scopes [Admin + 1]Scope
+type scopes [lastRole + 1]Scope
 
 // Scope states what a caller may touch in a namespace.
 type Scope struct {

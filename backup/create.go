@@ -36,6 +36,9 @@ func Create(ctx context.Context, c Cluster, s Store, now func() time.Time, progr
 	if err != nil {
 		return nil, err
 	}
+	if status.GetAwaitingRestore() {
+		return nil, errors.New("the cluster waits for a restore, and has nothing to back up: take a backup when `spex restore` has finished")
+	}
 	m.ClusterID, m.ClusterName = status.GetClusterId(), status.GetClusterName()
 	// The catalog comes last: shards forget what it has acknowledged.
 	restores := make([]uint64, len(status.GetShards())+1)
@@ -111,7 +114,7 @@ func (m *Manifest) copy(ctx context.Context, c Cluster, s Store, shard uint32, p
 			err := read(ctx, c, shard, io.MultiWriter(w, sum, count), seen.add, func(r *statev1.Record) error {
 				level = max(level, r.GetCatalogHeader().GetFeatureLevel())
 				restore := cmp.Or(r.GetCatalogHeader().GetRestore(), r.GetShardHeader().GetRestore())
-				if restore.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING {
+				if loading(restore) {
 					return errLoading
 				}
 				restored = max(restored, restore.GetRevision())

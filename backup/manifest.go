@@ -116,10 +116,24 @@ func fileName(shard uint32) string {
 
 // ReadManifest reads the manifest of a backup, and returns its SHA-256 too.
 func ReadManifest(ctx context.Context, s Store, name string) (m *Manifest, sum [sha256.Size]byte, err error) {
+	if m, sum, err = readManifest(ctx, s, name); err == nil && m.FeatureLevel > fsm.FeatureLevel {
+		return nil, [sha256.Size]byte{}, fmt.Errorf("%s is of a cluster with feature level %d, and this release knows levels up to %d: use a later release",
+			s.String(name), m.FeatureLevel, fsm.FeatureLevel)
+	}
+	return m, sum, err
+}
+
+// unusableError is about a manifest that is missing or makes no sense, unlike one that the store fails to deliver.
+type unusableError struct{ error }
+
+func (e unusableError) Unwrap() error { return e.error }
+
+// readManifest is ReadManifest for any feature level.
+func readManifest(ctx context.Context, s Store, name string) (m *Manifest, sum [sha256.Size]byte, err error) {
 	path := join(name, ManifestName)
 	r, err := s.Open(ctx, path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, sum, fmt.Errorf("%s has no %s: it is no backup, or one that was not completed", s.String(name), ManifestName)
+		return nil, sum, unusableError{fmt.Errorf("%s has no %s: it is no backup, or one that was not completed", s.String(name), ManifestName)}
 	} else if err != nil {
 		return nil, sum, err
 	}
@@ -129,11 +143,7 @@ func ReadManifest(ctx context.Context, s Store, name string) (m *Manifest, sum [
 		return nil, sum, fmt.Errorf("read %s: %w", s.String(path), err)
 	}
 	if m, err = decodeManifest(data); err != nil {
-		return nil, sum, fmt.Errorf("%s: %w", s.String(path), err)
-	}
-	if m.FeatureLevel > fsm.FeatureLevel {
-		return nil, sum, fmt.Errorf("%s is of a cluster with feature level %d, and this release knows levels up to %d: use a later release",
-			s.String(name), m.FeatureLevel, fsm.FeatureLevel)
+		return nil, sum, unusableError{fmt.Errorf("%s: %w", s.String(path), err)}
 	}
 	return m, sha256.Sum256(data), nil
 }
@@ -164,7 +174,8 @@ func wholeIn(files map[string]int64) (names []string) {
 }
 
 // Newest returns the name of the newest whole backup, and "" if there is none. It passes over those of one cluster: a fresh
-// cluster that is to be restored may have taken backups already, which are empty.
+// cluster that is to be restored may have taken backups already, which are empty. Choose is the safer way to find the
+// backup to restore.
 func Newest(ctx context.Context, s Store, except string) (string, error) {
 	names, err := Names(ctx, s)
 	if err != nil || len(names) == 0 {
@@ -183,53 +194,4 @@ func timeOf(file string) (time.Time, bool) {
 	folder, _, inside := strings.Cut(file, "/")
 	at, err := time.Parse("20060102T150405Z", folder) // with or without parts of a second
 	return at, inside && err == nil
-}
-
-// abandoned is how much older than the newest whole backup one without a manifest is, if nobody works on it any more.
-const abandoned = 24 * time.Hour
-
-// Prune removes the oldest whole backups until keep are left, and what is left of backups that were not completed. It returns
-// the names of those that it removed. It leaves all else alone.
-func Prune(ctx context.Context, s Store, keep int) (removed []string, err error) {
-	files, err := s.List(ctx, "")
-	if err != nil {
-		return nil, err
-	}
-	whole := wholeIn(files)
-	if len(whole) == 0 {
-		return nil, nil
-	}
-	old := slices.Clone(whole[:max(0, len(whole)-keep)])
-	newest, _ := timeOf(join(whole[len(whole)-1], ManifestName))
-	for file := range files {
-		folder, _, _ := strings.Cut(file, "/")
-		if at, ok := timeOf(file); ok && newest.Sub(at) > abandoned && !slices.Contains(whole, folder) && !slices.Contains(old, folder) {
-			old = append(old, folder)
-		}
-	}
-	slices.Sort(old)
-	for _, name := range old {
-		if err := removeAll(ctx, s, name); err != nil {
-			return removed, err
-		}
-		removed = append(removed, name)
-	}
-	return removed, nil
-}
-
-// removeAll removes a backup. Without its manifest, what is left of it is no backup.
-func removeAll(ctx context.Context, s Store, name string) error {
-	if err := s.Remove(ctx, join(name, ManifestName)); err != nil {
-		return err
-	}
-	files, err := s.List(ctx, name)
-	if err != nil {
-		return err
-	}
-	for file := range files {
-		if err := s.Remove(ctx, file); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -24,6 +25,14 @@ type RestoreOptions struct {
 	// Tokens restores the tokens, and the grants of certificates, too.
 	Tokens   bool
 	Progress Progress
+	// Warn is told what the caller should know, although the restore goes on. It may be nil.
+	Warn func(text string)
+}
+
+func (o RestoreOptions) warn(text string) {
+	if o.Warn != nil {
+		o.Warn(text)
+	}
 }
 
 // Restore puts a backup into a fresh cluster, with any number of nodes and shards, and lets the cluster serve when all of it
@@ -45,16 +54,11 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 		return nil, err
 	}
 	found.restore.Backup = sum[:]
-	begin, err := proto.Marshal(found.restore)
-	if err != nil {
-		return nil, err
+	if len(found.tokens) > 0 && !opts.Tokens {
+		opts.warn("the backup has tokens, and they are left out: programs that use them will be refused. Restore with --tokens to keep them")
 	}
-	begun, err := c.Restore(ctx, &spexv1.RestoreRequest{Step: &spexv1.RestoreRequest_Begin{Begin: &spexv1.BeginRestore{Restore: begin}}})
-	if err != nil {
-		return nil, err
-	}
-	r := &restorer{cluster: c, content: found, revision: begun.GetRevision(), progress: opts.Progress}
-	if err := r.connect(begun.GetRanges()); err != nil {
+	r := &restorer{cluster: c, content: found, progress: opts.Progress}
+	if err := r.begin(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.sendCatalog(ctx, opts.Tokens); err != nil {
@@ -63,11 +67,41 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if err := r.sendShards(ctx, s, name, m); err != nil {
 		return nil, err
 	}
-	if err := r.compare(ctx, m); err != nil {
+	if err := r.end(ctx, m.Instances); err != nil {
 		return nil, err
 	}
-	_, err = c.Restore(ctx, &spexv1.RestoreRequest{Step: &spexv1.RestoreRequest_End{End: &spexv1.EndRestore{Revision: r.revision}}})
-	return m, err
+	// The backup is now the last one of this cluster. Recorded earlier, it would outlive a restore that is cancelled.
+	if _, err := c.RecordBackup(ctx, m.BeganAt, m.Instances, uint64(m.Bytes())); err != nil {
+		opts.warn(fmt.Sprintf("the restore is complete, but the cluster could not record the time of its backup: %v", err))
+	}
+	return m, nil
+}
+
+// StartEmpty lets a cluster that awaits a restore serve without one. It reports whether the cluster was waiting. It fails
+// if the cluster has a part of a backup: see Cancel.
+func StartEmpty(ctx context.Context, c Cluster) (started bool, err error) {
+	h, err := catalogHeader(ctx, c)
+	if err != nil {
+		return false, err
+	}
+	if loading(h.GetRestore()) && len(h.GetRestore().GetBackup()) > 0 {
+		return false, errors.New("a restore is under way: let it finish, or drop it with `spex restore --cancel` first")
+	}
+	status, err := c.Status(ctx, false)
+	if err != nil || !status.GetAwaitingRestore() {
+		return false, err
+	}
+	// To the cluster, this is the restore of a backup that has nothing.
+	r := &restorer{cluster: c, content: &content{restore: &statev1.Restore{Settings: h.GetSettings()}}, progress: func(int) {}}
+	if err := r.begin(ctx); err != nil {
+		return false, err
+	}
+	err = r.end(ctx, 0)
+	return err == nil, err
+}
+
+func loading(r *statev1.Restore) bool {
+	return r.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
 }
 
 // Cancel drops what an unfinished restore has put into a cluster, which is fresh again then. It reports whether there was an
@@ -75,7 +109,7 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 func Cancel(ctx context.Context, c Cluster) (cancelled bool, err error) {
 	h, err := catalogHeader(ctx, c)
 	restore := h.GetRestore()
-	if err != nil || restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_LOADING {
+	if err != nil || !loading(restore) {
 		return false, err
 	}
 	_, err = c.Restore(ctx, &spexv1.RestoreRequest{Step: &spexv1.RestoreRequest_End{End: &spexv1.EndRestore{Revision: restore.GetRevision(), Cancel: true}}})
@@ -83,10 +117,15 @@ func Cancel(ctx context.Context, c Cluster) (cancelled bool, err error) {
 }
 
 func catalogHeader(ctx context.Context, c Cluster) (h *statev1.CatalogHeader, err error) {
-	err = read(ctx, c, 0, io.Discard, nil, func(r *statev1.Record) error {
-		h = cmp.Or(h, r.GetCatalogHeader())
-		return nil
-	})
+	for range attempts {
+		err = read(ctx, c, 0, io.Discard, nil, func(r *statev1.Record) error {
+			h = cmp.Or(r.GetCatalogHeader(), h)
+			return nil
+		})
+		if !errors.Is(err, errAgain) {
+			break
+		}
+	}
 	return h, err
 }
 
@@ -106,6 +145,29 @@ type restorer struct {
 // filesAtOnce is how many shards of a backup are read at the same time. The instances of one old shard are on few new ones,
 // so that a single file would keep only these busy.
 const filesAtOnce = 8
+
+// begin closes the cluster for the restore.
+func (r *restorer) begin(ctx context.Context) error {
+	restore, err := proto.Marshal(r.content.restore)
+	if err != nil {
+		return err
+	}
+	begun, err := r.cluster.Restore(ctx, &spexv1.RestoreRequest{Step: &spexv1.RestoreRequest_Begin{Begin: &spexv1.BeginRestore{Restore: restore}}})
+	if err != nil {
+		return err
+	}
+	r.revision = begun.GetRevision()
+	return r.connect(begun.GetRanges())
+}
+
+// end opens the cluster, if it has what was sent.
+func (r *restorer) end(ctx context.Context, instances uint64) error {
+	if err := r.compare(ctx, instances); err != nil {
+		return err
+	}
+	_, err := r.cluster.Restore(ctx, &spexv1.RestoreRequest{Step: &spexv1.RestoreRequest_End{End: &spexv1.EndRestore{Revision: r.revision}}})
+	return err
+}
 
 func (r *restorer) connect(ranges []*spexv1.SlotRange) error {
 	if len(ranges) == 0 || ranges[0].GetFirstSlot() != 0 {
@@ -258,34 +320,44 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 	return nil
 }
 
+// readBack reads what a shard has. One that got no records may hear of the restore a little later.
+func (r *restorer) readBack(ctx context.Context, shard uint32) (tally, error) {
+	count := writer(func(part []byte) (int, error) { r.progress(len(part)); return len(part), nil })
+	for attempt := 1; ; attempt++ {
+		var seen tally
+		var follows uint64
+		err := read(ctx, r.cluster, shard, count, seen.add, func(rec *statev1.Record) error {
+			follows = max(follows, rec.GetShardHeader().GetRestore().GetRevision())
+			return nil
+		})
+		switch {
+		case err == nil && follows == r.revision:
+			return seen, nil
+		case err == nil && (follows > r.revision || attempt == attempts):
+			return seen, fmt.Errorf("shard %d follows the restore %d instead of %d: another restore runs, or the shard was slow; try again", shard, follows, r.revision)
+		case err != nil && (!errors.Is(err, errAgain) || attempt == attempts):
+			return seen, fmt.Errorf("read shard %d to compare it with the backup: %w", shard, err)
+		}
+		select {
+		case <-time.After(100 * time.Millisecond << attempt):
+		case <-ctx.Done():
+			return seen, context.Cause(ctx)
+		}
+	}
+}
+
 // compare reads what the new cluster has, and compares it with what was sent.
-func (r *restorer) compare(ctx context.Context, m *Manifest) error {
+func (r *restorer) compare(ctx context.Context, instances uint64) error {
 	var there tally
 	for _, l := range r.shards {
-		var restore *statev1.Restore
-		var seen tally
-		for attempt := 1; ; attempt++ {
-			seen = tally{}
-			err := read(ctx, r.cluster, l.shard, writer(func(part []byte) (int, error) { r.progress(len(part)); return len(part), nil }), seen.add, func(rec *statev1.Record) error {
-				if h := rec.GetShardHeader(); h != nil {
-					restore = h.GetRestore()
-				}
-				return nil
-			})
-			if err == nil {
-				break
-			}
-			if !errors.Is(err, errAgain) || attempt == attempts {
-				return fmt.Errorf("read shard %d to compare it with the backup: %w", l.shard, err)
-			}
-		}
-		if restore.GetRevision() != r.revision {
-			return fmt.Errorf("shard %d follows the restore %d instead of %d: another restore runs, or the shard was slow; try again", l.shard, restore.GetRevision(), r.revision)
+		seen, err := r.readBack(ctx, l.shard)
+		if err != nil {
+			return err
 		}
 		there.digest.Add(seen.digest)
 		there.instances += seen.instances
 	}
-	if there != r.sent || there.instances != m.Instances {
+	if there != r.sent || there.instances != instances {
 		return fmt.Errorf("the cluster has %d instances with the digest %s, but the backup has %d with %s: the cluster stays closed; try again, and report this if it remains",
 			there.instances, there.digest, r.sent.instances, r.sent.digest)
 	}

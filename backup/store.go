@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -70,30 +71,57 @@ func (d Dir) Open(_ context.Context, name string) (io.ReadCloser, error) {
 	return os.Open(d.String(name))
 }
 
-// List lists the files below a folder.
+// List lists the files below a folder. The directory itself, a backup in it, and a file may be symbolic links. What
+// cannot be read is left out, unless it is a backup: the root of a volume has lost+found.
 func (d Dir) List(_ context.Context, folder string) (map[string]int64, error) {
 	files := map[string]int64{}
-	root := d.String(folder)
-	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
+	err := d.list(strings.TrimSuffix(folder, "/"), files)
+	if errors.Is(err, fs.ErrNotExist) {
+		if to, notLink := os.Readlink(d.String("")); notLink == nil && folder == "" {
+			return nil, fmt.Errorf("%s is a link to %s, which does not exist: mount its volume, or create it", d, to)
 		}
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		info, err := entry.Info()
-		if err != nil {
-			return err
-		}
-		name, err := filepath.Rel(string(d), path)
-		files[filepath.ToSlash(name)] = info.Size()
-		return err
-	})
+		return files, nil
+	}
 	return files, err
 }
 
-// Remove removes a file, if it is there, and its folder if that is empty then.
+func (d Dir) list(folder string, files map[string]int64) error {
+	entries, err := os.ReadDir(d.String(folder))
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		name := join(folder, entry.Name())
+		_, ofBackup := timeOf(name + "/")
+		info, err := os.Stat(d.String(name))
+		switch {
+		case err != nil:
+		case !info.IsDir():
+			files[name] = info.Size()
+		case entry.IsDir() || ofBackup && folder == "": // other links may lead in circles
+			err = d.list(name, files)
+		}
+		switch {
+		case err == nil || !ofBackup || errors.Is(err, fs.ErrNotExist):
+		case folder == "":
+			// Another user may have taken this backup. It must neither stop new backups, nor be passed over in silence:
+			// whoever opens the manifest gets the error.
+			files[join(name, ManifestName)] = 0
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// Remove removes a file, if it is there, and its folder if that is empty then. Of a folder that is a symbolic link it
+// removes only the link.
 func (d Dir) Remove(_ context.Context, name string) error {
+	if folder, _, inside := strings.Cut(name, "/"); inside {
+		if _, err := os.Readlink(d.String(folder)); err == nil {
+			return os.Remove(d.String(folder))
+		}
+	}
 	if err := os.Remove(d.String(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

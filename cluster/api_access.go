@@ -17,6 +17,9 @@ func (n *Node) CreateToken(ctx context.Context, req *spexv1.CreateTokenRequest) 
 	if err := api.CheckCallers(n.catalog.machine.Cluster()); err != nil {
 		return nil, err
 	}
+	if err := checkBackupRole(n.catalog.machine.Cluster(), req.GetGrants()); err != nil {
+		return nil, err
+	}
 	token, resp := api.TokenOf(req), &spexv1.CreateTokenResponse{}
 	if req.GetCertificate() {
 		token.Id = auth.CertificateID(req.GetName())

@@ -2,14 +2,17 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/cluster/states"
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
@@ -27,6 +30,10 @@ func (n *Node) ReadState(ctx context.Context, req *spexv1.ReadStateRequest, send
 			return err
 		}
 		return states.Write(n.catalog.machine, send)
+	}
+	// A scheduled backup gets nothing. A restore that is under way reads the shards to compare them with its backup.
+	if n.AwaitsRestore() && n.catalog.machine.CheckLoaded() == nil {
+		return n.errAwaitsRestore()
 	}
 	p := n.catalog.machine.Placement(id)
 	if p == nil {
@@ -82,13 +89,67 @@ func (n *Node) LastBackup() (at time.Time) {
 	return at
 }
 
-// CheckLoaded returns an error while the cluster is being restored from a backup.
-func (n *Node) CheckLoaded() error { return n.catalog.machine.CheckLoaded() }
+// levelBackupRole is the first feature level at which all nodes know the role backup.
+const levelBackupRole = 6
+
+// checkBackupRole refuses the role backup while nodes of an earlier release may be there: they would halt at it.
+func checkBackupRole(c fsm.Cluster, grants []*typesv1.Grant) error {
+	if c.FeatureLevel < levelBackupRole && slices.ContainsFunc(grants, func(g *typesv1.Grant) bool { return g.GetRole() == auth.Backup }) {
+		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
+			"the role backup needs feature level %d, and the cluster has level %d: finish the upgrade first, or grant operator", levelBackupRole, c.FeatureLevel)
+	}
+	return nil
+}
+
+// AwaitsRestore reports whether the node refuses programs because of NodeConfig.AwaitRestore. It is false while the node
+// has not read its catalog yet.
+func (n *Node) AwaitsRestore() bool {
+	return n.cfg.AwaitRestore && n.catalog.machine.Cluster().ID != "" && n.catalog.machine.Blank()
+}
+
+// CheckLoaded returns an error while the cluster awaits a restore, or is being restored from a backup.
+func (n *Node) CheckLoaded() error {
+	if err := n.catalog.machine.CheckLoaded(); err != nil || !n.cfg.AwaitRestore || !n.catalog.machine.Blank() {
+		return err
+	}
+	if n.catalog.machine.Cluster().ID == "" {
+		return n.unavailable("the node has not read the catalog yet: try again")
+	}
+	return n.errAwaitsRestore()
+}
+
+func (n *Node) errAwaitsRestore() error {
+	return n.unavailable("the cluster waits for a restore (--await-restore): try again when `spex restore` has finished")
+}
+
+// checkNoInstances refuses to begin a restore over instances. The catalog cannot: instances outlive their specification.
+func (n *Node) checkNoInstances(ctx context.Context) error {
+	if err := n.catalog.refresh(ctx); err != nil || n.catalog.machine.Blank() {
+		return err
+	}
+	status, err := n.Status(ctx, &spexv1.GetStatusRequest{})
+	if err != nil {
+		return err
+	}
+	for _, s := range status.GetShards() {
+		if s.GetLeader() == "" {
+			return n.unavailable("shard %d has no leader: see `spex cluster status`, and try again", s.GetId())
+		}
+		if s.GetInstances() > 0 {
+			return fsm.Errorf(invalidArgument,
+				"the cluster is not fresh: it has instances. Restore into a new cluster, whose servers begin with empty data directories and --await-restore")
+		}
+	}
+	return nil
+}
 
 // Restore does a step of a restore.
 func (n *Node) Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1.RestoreResponse, error) {
 	cluster := n.catalog.machine.Cluster()
 	shard, cmd, err := states.Command(cluster, req)
+	if err == nil && req.GetBegin() != nil {
+		err = n.checkNoInstances(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}

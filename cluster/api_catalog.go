@@ -64,7 +64,7 @@ func (n *Node) modelInfo(ctx context.Context, v fsm.SpecView, check bool) *spexv
 	if !check {
 		return info
 	}
-	if c, err := api.Checker(n.judge.cache, n.catalog.machine, v); err == nil {
+	if c, err := api.Checker(n.judge.cacheAfter(n.catalog.machine.Restored()), n.catalog.machine, v); err == nil {
 		done := n.judge.startComputation(c, v.Key, func() { c.Equivalent() })
 		select {
 		case <-done:

@@ -37,12 +37,11 @@ type judge struct {
 	// tasks counts the running computations; it grows only while closed is false.
 	tasks sync.WaitGroup
 
-	// cache keeps judgements, and the specifications, models and pending deviations that they
-	// are computed from.
-	cache *model.Cache[api.ModelKey, pendingKey]
-
 	mu     sync.Mutex // guards the fields below
 	closed bool
+	// caches keep judgements, and the specifications, models and pending deviations that they are computed from. There is
+	// one for each revision of a restore: after a restore, the same versions may name other models.
+	caches map[uint64]*judgeCache
 	// computing has the running computations by their keys.
 	computing map[any]*computation
 	// load counts the running computations of each specification. turns has, by
@@ -73,9 +72,21 @@ type verdictKey struct {
 
 func newJudge(before func(fsm.Case), log *slog.Logger) *judge {
 	return &judge{
-		before: before, log: log, cache: model.NewCache[api.ModelKey, pendingKey](model.CacheLimits{}),
+		before: before, log: log, caches: map[uint64]*judgeCache{},
 		computing: map[any]*computation{}, load: map[fsm.SpecKey]int{}, turns: map[fsm.SpecKey]map[signal.Wake]struct{}{},
 	}
+}
+
+type judgeCache = model.Cache[api.ModelKey, pendingKey]
+
+// cacheAfter returns the cache for a machine with this newest restore, which may be nil.
+func (j *judge) cacheAfter(r *statev1.Restore) *judgeCache {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.caches[r.GetRevision()] == nil {
+		j.caches[r.GetRevision()] = model.NewCache[api.ModelKey, pendingKey](model.CacheLimits{})
+	}
+	return j.caches[r.GetRevision()]
 }
 
 // judge returns the command that records the verdict about a case of a shard. It returns
@@ -96,7 +107,8 @@ func (j *judge) judge(cluster fsm.Cluster, shard uint32, machine *fsm.Shard, c f
 // compute looks up a judgement. If there is none, it starts to compute the judgement and
 // waits up to quickVerdict for the result.
 func (j *judge) compute(vk verdictKey, machine *fsm.Shard, c fsm.Case, again signal.Wake) (res model.Judgement, known bool, err error) {
-	look := func() (model.Judgement, bool) { return j.cache.Judgement(vk.ModelKey, vk.pendingKey, vk.transition) }
+	cache := j.cacheAfter(machine.Restored())
+	look := func() (model.Judgement, bool) { return cache.Judgement(vk.ModelKey, vk.pendingKey, vk.transition) }
 	if res, known = look(); known {
 		return res, true, nil
 	}
@@ -112,7 +124,7 @@ func (j *judge) compute(vk verdictKey, machine *fsm.Shard, c fsm.Case, again sig
 		if j.before != nil {
 			j.before(c)
 		}
-		_, failure = j.cache.Judge(vk.ModelKey, vk.pendingKey, vk.transition, func() (model.Versions, error) { return api.Evidence(machine, c) })
+		_, failure = cache.Judge(vk.ModelKey, vk.pendingKey, vk.transition, func() (model.Versions, error) { return api.Evidence(machine, c) })
 	})
 	if waitFor(done, quickVerdict) {
 		res, known = look()

@@ -57,7 +57,7 @@ func (c *catalog) judgeTogether(ctx context.Context, m fsm.ModelStatus) (more bo
 		return false, nil
 	}
 	m.Version = task.ModelVersion
-	checker, err := api.Checker(c.node.judge.cache, c.machine, fsm.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
+	checker, err := api.Checker(c.node.judge.cacheAfter(c.machine.Restored()), c.machine, fsm.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
 	if err != nil {
 		if fsm.ReasonOf(err) == typesv1.Reason_REASON_MODEL_CHANGED {
 			return true, nil

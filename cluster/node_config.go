@@ -51,6 +51,9 @@ type NodeConfig struct {
 	Logger  *slog.Logger
 	// HoldUpgrades keeps the node from raising the feature level of the cluster by itself.
 	HoldUpgrades bool
+	// AwaitRestore makes the node UNAVAILABLE to programs until a restore has completed. It has no effect in a cluster
+	// that has ever had a specification.
+	AwaitRestore bool
 	// Now is the clock; the default is time.Now.
 	Now func() time.Time
 	// Space configures how the node watches the free space on its disk.

@@ -25,7 +25,7 @@ func (n *Node) localStatus(hash bool, groups ...uint32) *peerv1.StatusResponse {
 		resp.Alarms = append(resp.Alarms, alarm)
 	}
 	if asked(store.CatalogGroup) {
-		if _, leading := n.catalog.group.Leading(); leading && n.CheckLoaded() != nil {
+		if _, leading := n.catalog.group.Leading(); leading && n.catalog.machine.CheckLoaded() != nil {
 			resp.Alarms = append(resp.Alarms, "the cluster refuses programs, since a restore has not finished: run `spex restore BACKUP` again, or `spex restore --cancel`")
 		}
 		resp.Groups = append(resp.Groups, groupStatus(n.catalog.group, fsm.Stats{}))

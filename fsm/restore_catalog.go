@@ -38,6 +38,14 @@ func (c *Catalog) CheckLoaded() error {
 	return nil
 }
 
+// Blank reports whether the cluster has never had a specification of its own, and no restore into it has completed. Once
+// it is false it stays so, until another restore begins: the newest version of a deleted specification is kept.
+func (c *Catalog) Blank() bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.loading() || c.specs.Len() == 0 && c.restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_COMPLETE
+}
+
 // LastBackup returns the last backup of the cluster, nil if there was none.
 func (c *Catalog) LastBackup() *statev1.Backup {
 	c.mu.RLock()
@@ -72,13 +80,12 @@ func (c *Catalog) recoveryCommand(cmd *statev1.Command) (res Result, done bool) 
 // applyBeginRestore begins a restore. A repetition continues the restore of the same backup, and drops what another one
 // has left.
 func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
-	switch {
+	switch v := c.inUse(); {
 	case c.loading() && bytes.Equal(next.GetBackup(), c.restore.GetBackup()):
 		return c.done(c.restore.GetRevision(), false)
-	case !c.loading() && c.specs.Len() > 0:
-		v, _ := c.specs.Min()
+	case !c.loading() && v != nil:
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
-			"the cluster is not fresh: it has the specification %q in the namespace %q. Restore into a new cluster, whose servers begin with empty data directories", v.key.Name, v.key.Namespace)
+			"the cluster is not fresh: it has the specification %q in the namespace %q. Restore into a new cluster, whose servers begin with empty data directories and --await-restore", v.key.Name, v.key.Namespace)
 	}
 	if err := SettingsOf(next.GetSettings()).Check(); err != nil {
 		return Result{Err: err}
@@ -90,6 +97,21 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
 	c.now = max(c.now, min(next.GetTimeUnixNano(), maxTime))
 	c.setRestore(next, statev1.RestorePhase_RESTORE_PHASE_LOADING)
 	return c.done(c.restore.GetRevision(), true)
+}
+
+// levelRestoreOverDeleted is the first feature level at which deleted specifications, such as that of a drill, do not
+// stand in the way of a restore. The node that proposes the restore checks that they have no instances.
+const levelRestoreOverDeleted = 6
+
+// inUse returns a specification that a restore must not replace, or nil.
+func (c *Catalog) inUse() (found *specVersion) {
+	c.specs.Scan(func(v *specVersion) bool {
+		if !v.deleted || c.level < levelRestoreOverDeleted {
+			found = v
+		}
+		return found == nil
+	})
+	return found
 }
 
 func (c *Catalog) setRestore(to *statev1.Restore, phase statev1.RestorePhase) {

@@ -128,6 +128,8 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 	if err := b.flush(); err != nil {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 	}
+	// One command has opened all these records. Open, they would take several times the memory.
+	s.records.packIdle(len(content.GetRecords()))
 	return Result{}
 }
 

@@ -49,6 +49,8 @@ func (h holders) Refresh(ctx context.Context) error {
 	return h.gate.Node.Refresh(ctx)
 }
 
+func (h holders) CheckLoaded() error { return h.gate.CheckLoaded() }
+
 // CatalogChanged returns nil before the node is open. The guard then looks again at its next tick.
 func (h holders) CatalogChanged() <-chan struct{} {
 	if h.gate.check() != nil {

@@ -25,7 +25,8 @@ func TestPageHasTheRoles(t *testing.T) {
 		{auth.Reader, "read, list and watch"},
 		{auth.Writer, "begin, step and delete instances"},
 		{auth.Owner, "change specifications, models and reviews"},
-		{auth.Operator, "read everything, and change nodes, placement and settings; not what `writer` and `owner` may"},
+		{auth.Backup, "take backups, and nothing of the roles above"},
+		{auth.Operator, "read everything, take backups, and change nodes, placement and settings; not what `writer` and `owner` may"},
 		{auth.Admin, "everything, tokens included"},
 	} {
 		var calls []string

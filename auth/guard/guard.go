@@ -61,6 +61,12 @@ type Holders interface {
 	HoldersChanged() uint64
 }
 
+// restorable is implemented by Holders that a restore may still add to. Until then, no token is refused for good.
+type restorable interface {
+	// CheckLoaded returns an error until the restore has completed.
+	CheckLoaded() error
+}
+
 // Config configures New.
 type Config struct {
 	Mode Mode
@@ -190,7 +196,14 @@ func (g *Guard) findNow(ctx context.Context, p proof) (auth.Holder, error) {
 		e := fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "this node does not know %s, and cannot ask the catalog: %v", p, err)
 		return h, e
 	}
+	var closed error
+	if r, ok := g.cfg.Holders.(restorable); ok {
+		closed = r.CheckLoaded() // before the look-up: the restore may end in between
+	}
 	if h, err = g.find(p); err == errUnknown {
+		if closed != nil {
+			return h, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s is not known yet, since the cluster waits for a restore: try again after `spex restore --tokens`, or use a token of --admin-token-file", p)
+		}
 		err = fmt.Errorf("the cluster does not know %s: it was revoked, or is for another cluster. An admin creates a new one with `spex token create`", p)
 	}
 	return h, unauthenticated(err)

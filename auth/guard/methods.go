@@ -67,7 +67,7 @@ var Methods = map[string]Method{
 	spexv1.WatchService_Watch_FullMethodName: {Role: auth.Reader, Place: Filtered},
 
 	spexv1.ClusterService_GetVersion_FullMethodName:           {Role: auth.Anybody},
-	spexv1.ClusterService_GetStatus_FullMethodName:            {Role: auth.Operator},
+	spexv1.ClusterService_GetStatus_FullMethodName:            {Role: auth.Backup},
 	spexv1.ClusterService_GetSettings_FullMethodName:          {Role: auth.Operator},
 	spexv1.ClusterService_ChangeSettings_FullMethodName:       {Role: auth.Operator},
 	spexv1.ClusterService_GetPlan_FullMethodName:              {Role: auth.Operator},
@@ -83,8 +83,8 @@ var Methods = map[string]Method{
 	spexv1.AccessService_RevokeToken_FullMethodName: {Role: auth.Admin},
 	spexv1.AccessService_ListChanges_FullMethodName: {Role: auth.Reader, Place: Filtered},
 
-	spexv1.BackupService_ReadState_FullMethodName:    {Role: auth.Operator},
-	spexv1.BackupService_RecordBackup_FullMethodName: {Role: auth.Operator},
+	spexv1.BackupService_ReadState_FullMethodName:    {Role: auth.Backup},
+	spexv1.BackupService_RecordBackup_FullMethodName: {Role: auth.Backup},
 	spexv1.BackupService_Restore_FullMethodName:      {Role: auth.Admin},
 
 	// Reflection only describes the API.

@@ -205,15 +205,16 @@ func outcome(t testing.TB, ctx context.Context, h *apiHarness, name string, d pr
 
 // below has grants that do not suffice for a role, although they come close.
 var below = map[typesv1.Role][]string{
-	auth.Reader:   {"owner:bank"},
-	auth.Writer:   {"reader:shop", "operator", "owner:bank"},
-	auth.Owner:    {"writer:shop", "operator", "owner:bank"},
-	auth.Operator: {"owner:*"},
-	auth.Admin:    {"owner:*", "operator"},
+	auth.Reader:   {"owner:bank", "backup"},
+	auth.Writer:   {"reader:shop", "operator", "owner:bank", "backup"},
+	auth.Owner:    {"writer:shop", "operator", "owner:bank", "backup"},
+	auth.Backup:   {"owner:*"},
+	auth.Operator: {"owner:*", "backup"},
+	auth.Admin:    {"owner:*", "operator", "backup"},
 }
 
 // least has the least grant for a role.
-var least = map[typesv1.Role]string{auth.Reader: "reader:shop", auth.Writer: "writer:shop", auth.Owner: "owner:shop", auth.Operator: "operator", auth.Admin: "admin"}
+var least = map[typesv1.Role]string{auth.Reader: "reader:shop", auth.Writer: "writer:shop", auth.Owner: "owner:shop", auth.Backup: "backup", auth.Operator: "operator", auth.Admin: "admin"}
 
 // TestEveryMethodWantsARole calls every method of the server as callers of all kinds. A method that has no row
 // in guard.Methods fails.

@@ -21,7 +21,7 @@ type Backups interface {
 	ReadState(ctx context.Context, req *spexv1.ReadStateRequest, send func([]byte) error) error
 	RecordBackup(ctx context.Context, req *spexv1.RecordBackupRequest) (*spexv1.RecordBackupResponse, error)
 	Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1.RestoreResponse, error)
-	// CheckLoaded returns an error while a restore loads. It does no I/O.
+	// CheckLoaded returns an error while a restore is awaited or loads. It does no I/O.
 	CheckLoaded() error
 }
 
@@ -51,7 +51,8 @@ func (s *backupServer) Restore(ctx context.Context, req *spexv1.RestoreRequest) 
 	return s.backend.Restore(ctx, req)
 }
 
-// checkLoaded refuses the calls of programs while the cluster is being restored. Operators may look and help.
+// checkLoaded refuses the calls of programs until the cluster is restored. It comes before authentication, since their
+// tokens are in the backup. Operators may look and help.
 func (s *apiServer) checkLoaded(method string) error {
 	switch guard.Methods[method].Role {
 	case auth.Reader, auth.Writer, auth.Owner:

@@ -56,7 +56,7 @@ cluster keeps only a hash.
 
 A grant is ROLE:NAMESPACE, or ROLE:NAMESPACE/SPEC,SPEC for some specifications
 and their instances alone; the namespace * means all. The roles are reader,
-writer, owner, operator and admin; the last two need no namespace.`,
+writer, owner, backup, operator and admin; the last three need no namespace.`,
 		Example: `  spex token create billing --grant writer:shop
   spex token create ann --grant owner:shop/order --grant 'reader:*' --expires 720h`,
 		Args: cli.ExactArgs("NAME"),

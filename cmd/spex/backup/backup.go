@@ -19,6 +19,7 @@ import (
 type ResultJSON struct {
 	Path         string    `json:"path"`              // the folder of the backup
 	ClusterName  string    `json:"cluster_name"`      // the cluster that it comes from
+	ClusterID    string    `json:"cluster_id"`        // the id of that cluster
 	BeganAt      time.Time `json:"began_at"`          // it has everything that was acknowledged before this time
 	EndedAt      time.Time `json:"ended_at"`          // when it was complete
 	FeatureLevel uint32    `json:"feature_level"`     // the feature level of that cluster
@@ -31,7 +32,7 @@ type ResultJSON struct {
 
 func toJSON(s backup.Store, name string, m *backup.Manifest) ResultJSON {
 	return ResultJSON{
-		Path: s.String(name), ClusterName: m.ClusterName, BeganAt: m.BeganAt, EndedAt: m.EndedAt, FeatureLevel: m.FeatureLevel,
+		Path: s.String(name), ClusterName: m.ClusterName, ClusterID: m.ClusterID, BeganAt: m.BeganAt, EndedAt: m.EndedAt, FeatureLevel: m.FeatureLevel,
 		Shards: len(m.Files) - 1, Instances: m.Instances, Bytes: m.Bytes(), Digest: m.Digest.String(),
 	}
 }
@@ -50,17 +51,16 @@ func (p *places) open(a *cli.App, target string) (backup.Store, error) {
 	return backup.Dir(target), nil
 }
 
-// find opens a backup: the one at the target, or the newest one below it that is not of the cluster except.
-func (p *places) find(ctx context.Context, a *cli.App, target, except string) (s backup.Store, name string, err error) {
+// find opens a backup: the one at the target, or the one below it that backup.Choose names.
+func (p *places) find(ctx context.Context, a *cli.App, target string) (s backup.Store, name string, err error) {
 	if s, err = p.open(a, target); err != nil {
 		return nil, "", err
 	}
-	if name, err = backup.Newest(ctx, s, except); name != "" {
-		whose := ""
-		if except != "" {
-			whose = " of another cluster"
-		}
-		a.Notef("The newest backup%s there is %s.", whose, s.String(name))
+	name, passed, err := backup.Choose(ctx, s)
+	if passed > 0 {
+		a.Notef("The newest backup with data there is %s. Passed over: %s of a cluster without data.", s.String(name), cli.Plural(passed, "later backup"))
+	} else if name != "" {
+		a.Notef("The newest backup there is %s.", s.String(name))
 	}
 	return s, name, err
 }
@@ -97,7 +97,10 @@ func newCreateCommand(a *cli.App) *cobra.Command {
 		Short: "Back up the cluster while it runs",
 		Long: `Back up the cluster while it runs. The backup has everything that was
 acknowledged before the command began, and some of what came later. Needs the
-role operator.`,
+role backup, which operator and admin include.
+
+--keep counts and removes only backups of this cluster. Those of any other
+cluster stay, also of the one that this cluster was restored from.`,
 		Example: "  spex backup create /var/backups/spex --keep 48\n  spex backup create s3://backups/spex",
 		Args:    cli.ExactArgs("TARGET"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -124,7 +127,7 @@ role operator.`,
 				var failed error
 				if keep > 0 {
 					var removed []string
-					removed, failed = backup.Prune(ctx, s, keep)
+					removed, failed = backup.PruneCluster(ctx, s, m.ClusterID, keep)
 					for _, name := range removed {
 						out.Removed = append(out.Removed, s.String(name))
 					}
@@ -139,7 +142,7 @@ role operator.`,
 			})
 		},
 	}
-	cmd.Flags().IntVar(&keep, "keep", 0, "then remove the oldest whole backups until this `number` is left; 0 keeps all")
+	cmd.Flags().IntVar(&keep, "keep", 0, "then remove the oldest backups of this cluster until this `number` is left; 0 keeps all")
 	p.flags(cmd)
 	return cmd
 }
@@ -157,13 +160,13 @@ func newVerifyCommand(a *cli.App) *cobra.Command {
 		Use:   "verify BACKUP",
 		Short: "Check every byte of a backup, and that a cluster could load it",
 		Long: `Check every byte of a backup, that no file is missing or foreign, and that a
-cluster could load all states. BACKUP is the folder of a backup, or a TARGET,
-whose newest backup is checked then. The command asks no cluster. It needs as much
-memory as the largest shard.`,
+cluster could load all states. BACKUP is the folder of a backup, or a TARGET:
+then the backup is checked that 'spex restore TARGET' would take. The command asks
+no cluster. It needs as much memory as the largest shard.`,
 		Example: "  spex backup verify /var/backups/spex",
 		Args:    cli.ExactArgs("BACKUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, name, err := p.find(cmd.Context(), a, args[0], "")
+			s, name, err := p.find(cmd.Context(), a, args[0])
 			if err != nil {
 				return err
 			}
@@ -213,9 +216,9 @@ func newListCommand(a *cli.App) *cobra.Command {
 					cli.Println(w, "No backups.")
 					return
 				}
-				t := cli.NewTable("BEGAN", "CLUSTER", "INSTANCES", "SIZE", "PATH")
+				t := cli.NewTable("BEGAN", "CLUSTER", "CLUSTER ID", "INSTANCES", "SIZE", "PATH")
 				for _, b := range list {
-					t.Row(cli.ShowSecond(b.BeganAt), b.ClusterName, b.Instances, showBytes(b.Bytes), b.Path)
+					t.Row(cli.ShowSecond(b.BeganAt), b.ClusterName, b.ClusterID, b.Instances, showBytes(b.Bytes), b.Path)
 				}
 				t.Write(w, p)
 			}))

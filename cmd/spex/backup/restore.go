@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -13,20 +14,25 @@ import (
 // RestoreJSON is the result of a restore.
 type RestoreJSON struct {
 	ResultJSON
-	Cancelled bool `json:"cancelled,omitempty"` // `--cancel` has dropped an unfinished restore
+	Cancelled    bool `json:"cancelled,omitempty"`     // `--cancel` has dropped an unfinished restore
+	StartedEmpty bool `json:"started_empty,omitempty"` // `--start-empty` has ended the wait for a restore
 }
 
 // NewRestoreCommand returns the command spex restore.
 func NewRestoreCommand(a *cli.App) *cobra.Command {
 	var p places
-	var tokens, cancel bool
+	var opts backup.RestoreOptions
+	var cancel, empty bool
 	cmd := &cobra.Command{
 		Use:   "restore BACKUP",
 		Short: "Restore a backup into a fresh cluster",
 		Long: `Restore a backup into a running cluster without specifications and instances. It
-may have any number of nodes and shards. BACKUP is the folder of a backup, or a
-TARGET of 'spex backup create': then the newest backup is restored that another
-cluster took.
+may have any number of nodes and shards. Start its servers with --await-restore,
+so that programs wait until the data is there.
+
+BACKUP is the folder of a backup, or a TARGET of 'spex backup create': then the
+newest backup is restored, but none of a cluster that never had data. If the
+TARGET has backups of unrelated clusters, the command asks for a name.
 
 Programs are refused until everything is restored and compared with the backup.
 If the command is interrupted, run it again. Timeouts count from the restore. The
@@ -35,48 +41,80 @@ cluster keeps its own id, nodes and tokens. Needs the role admin.`,
 		Args:    cli.RangeArgs(0, "BACKUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			if cancel == (len(args) == 1) {
-				return cli.Usagef("name the BACKUP to restore, or use --cancel to drop what an unfinished restore has left")
-			}
-			if cancel {
-				return withClient(ctx, a, func(c *client.Client) error {
-					done, err := backup.Cancel(ctx, c)
-					if err != nil {
-						return err
-					}
-					return a.Emit(RestoreJSON{Cancelled: done}, func(w io.Writer, _ cli.Painter) {
-						if done {
-							cli.Println(w, "The restore is cancelled, and the cluster is empty.")
-							return
-						}
-						cli.Println(w, "No restore is under way: nothing has changed.")
-					})
-				})
+			if cancel && empty || (cancel || empty) == (len(args) == 1) {
+				return cli.Usagef("name the BACKUP to restore, or use --cancel to drop what an unfinished restore has left, or --start-empty to do without a backup")
 			}
 			return withClient(ctx, a, func(c *client.Client) error {
 				status, err := c.Status(ctx, false)
+				switch {
+				case err != nil:
+					return err
+				case cancel:
+					return cancelRestore(ctx, a, c, status.GetAwaitingRestore())
+				case empty:
+					return startEmpty(ctx, a, c)
+				}
+				s, name, err := p.find(ctx, a, args[0])
 				if err != nil {
 					return err
 				}
-				s, name, err := p.find(ctx, a, args[0], status.GetClusterId())
-				if err != nil {
-					return err
-				}
-				var seen counter
-				bar := a.StartProgress(seen.line("restoring"))
-				m, err := backup.Restore(ctx, c, s, name, backup.RestoreOptions{Tokens: tokens, Progress: seen.add})
-				bar.Stop()
-				if err != nil {
-					return err
-				}
-				out := RestoreJSON{ResultJSON: toJSON(s, name, m)}
-				return a.Emit(out, func(w io.Writer, _ cli.Painter) { draw(w, "Restored", out.ResultJSON) })
+				return restore(ctx, a, c, s, name, opts)
 			})
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&tokens, "tokens", false, "restore the tokens, and the grants of certificates, too")
+	f.BoolVar(&opts.Tokens, "tokens", false, "restore the tokens, and the grants of certificates, too")
 	f.BoolVar(&cancel, "cancel", false, "drop what an unfinished restore has left: the cluster is fresh again then")
+	f.BoolVar(&empty, "start-empty", false, "restore nothing, and let a cluster with --await-restore serve")
 	p.flags(cmd)
 	return cmd
+}
+
+func restore(ctx context.Context, a *cli.App, c *client.Client, s backup.Store, name string, opts backup.RestoreOptions) error {
+	var seen counter
+	bar := a.StartProgress(seen.line("restoring"))
+	opts.Progress = seen.add
+	opts.Warn = func(text string) {
+		bar.Stop()
+		a.Warnf("%s", text)
+		bar = a.StartProgress(seen.line("restoring"))
+	}
+	m, err := backup.Restore(ctx, c, s, name, opts)
+	bar.Stop()
+	if err != nil {
+		return err
+	}
+	out := RestoreJSON{ResultJSON: toJSON(s, name, m)}
+	return a.Emit(out, func(w io.Writer, _ cli.Painter) { draw(w, "Restored", out.ResultJSON) })
+}
+
+func cancelRestore(ctx context.Context, a *cli.App, c *client.Client, awaiting bool) error {
+	done, err := backup.Cancel(ctx, c)
+	if err != nil {
+		return err
+	}
+	return a.Emit(RestoreJSON{Cancelled: done}, func(w io.Writer, _ cli.Painter) {
+		if done {
+			cli.Println(w, "The restore is cancelled, and the cluster is empty.")
+		} else {
+			cli.Println(w, "No restore is under way: nothing has changed.")
+		}
+		if awaiting {
+			cli.Println(w, "The cluster still waits for a restore. 'spex restore --start-empty' lets it serve without one.")
+		}
+	})
+}
+
+func startEmpty(ctx context.Context, a *cli.App, c *client.Client) error {
+	done, err := backup.StartEmpty(ctx, c)
+	if err != nil {
+		return err
+	}
+	return a.Emit(RestoreJSON{StartedEmpty: done}, func(w io.Writer, _ cli.Painter) {
+		if done {
+			cli.Println(w, "The cluster serves, and is empty.")
+		} else {
+			cli.Println(w, "The cluster does not wait for a restore: nothing has changed.")
+		}
+	})
 }

@@ -22,6 +22,8 @@ type StatusJSON struct {
 	Nodes         []nodeJSON  `json:"nodes"`            // the members
 	Catalog       shardJSON   `json:"catalog"`          // the group with id 0
 	Shards        []shardJSON `json:"shards"`           // sorted by id, from 1
+
+	AwaitingRestore bool `json:"awaiting_restore,omitempty"` // programs are refused until `spex restore` has finished
 }
 
 // nodeJSON is one node of the cluster.
@@ -83,6 +85,7 @@ func statusToJSON(s *spexv1.GetStatusResponse) StatusJSON {
 		Catalog:       shardToJSON(s.GetCatalog()),
 		Shards:        cli.MapSlice(s.GetShards(), shardToJSON),
 	}
+	out.AwaitingRestore = s.GetAwaitingRestore()
 	out.Problems = append([]string{}, statusProblems(out)...)
 	out.Healthy = len(out.Problems) == 0
 	return out

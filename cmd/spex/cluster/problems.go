@@ -11,6 +11,9 @@ import (
 // groups share is one sentence: a cluster has up to 1,024 groups.
 func statusProblems(s StatusJSON) []string {
 	var problems []string
+	if s.AwaitingRestore {
+		problems = append(problems, "the cluster waits for a restore, and refuses programs: run `spex restore BACKUP --tokens`, or `spex restore --start-empty`")
+	}
 	for _, n := range s.Nodes {
 		if !n.Reachable {
 			problems = append(problems, fmt.Sprintf("node %s does not answer", nodeLabel(n.ID, n.Name)))

@@ -46,6 +46,7 @@ func (w waiter) healthy(ctx context.Context, a *cli.App, c *client.Client) error
 		if err != nil {
 			return "", err
 		}
+		s.AwaitingRestore = false // the restore comes after this wait
 		return firstProblem(statusToJSON(s).Problems), nil
 	})
 }

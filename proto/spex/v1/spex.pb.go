@@ -7459,6 +7459,8 @@ type GetStatusResponse struct {
 	ReplicasAsked uint32         `protobuf:"varint,8,opt,name=replicas_asked,json=replicasAsked,proto3" json:"replicas_asked,omitempty"`
 	// Whether an operator has paused the placement of replicas.
 	PlacementPaused bool `protobuf:"varint,120,opt,name=placement_paused,json=placementPaused,proto3" json:"placement_paused,omitempty"`
+	// The node was started with --await-restore, and refuses programs until a restore has completed.
+	AwaitingRestore bool `protobuf:"varint,130,opt,name=awaiting_restore,json=awaitingRestore,proto3" json:"awaiting_restore,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -7552,6 +7554,13 @@ func (x *GetStatusResponse) GetReplicasAsked() uint32 {
 func (x *GetStatusResponse) GetPlacementPaused() bool {
 	if x != nil {
 		return x.PlacementPaused
+	}
+	return false
+}
+
+func (x *GetStatusResponse) GetAwaitingRestore() bool {
+	if x != nil {
+		return x.AwaitingRestore
 	}
 	return false
 }
@@ -9485,7 +9494,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tinstances\x18\a \x01(\x04R\tinstances\x12\x1a\n" +
 	"\bawaiting\x18\b \x01(\x04R\bawaiting\x120\n" +
 	"\x11failure_tolerance\x18x \x01(\x05H\x00R\x10failureTolerance\x88\x01\x01B\x14\n" +
-	"\x12_failure_tolerance\"\xee\x02\n" +
+	"\x12_failure_tolerance\"\x9a\x03\n" +
 	"\x11GetStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -9496,7 +9505,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06shards\x18\x06 \x03(\v2\x14.spex.v1.ShardStatusR\x06shards\x12#\n" +
 	"\rfeature_level\x18\a \x01(\rR\ffeatureLevel\x12%\n" +
 	"\x0ereplicas_asked\x18\b \x01(\rR\rreplicasAsked\x12)\n" +
-	"\x10placement_paused\x18x \x01(\bR\x0fplacementPaused\"\x13\n" +
+	"\x10placement_paused\x18x \x01(\bR\x0fplacementPaused\x12*\n" +
+	"\x10awaiting_restore\x18\x82\x01 \x01(\bR\x0fawaitingRestore\"\x13\n" +
 	"\x11GetVersionRequest\"r\n" +
 	"\x12GetVersionResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12#\n" +

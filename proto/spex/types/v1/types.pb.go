@@ -883,7 +883,7 @@ func (MemoryLevel) EnumDescriptor() ([]byte, []int) {
 }
 
 // Role states what a caller may do. Each role includes the ones before it, except that
-// an operator reads everything and writes nothing.
+// an operator reads everything and writes nothing, and that BACKUP includes no other role.
 type Role int32
 
 const (
@@ -898,6 +898,8 @@ const (
 	Role_ROLE_OPERATOR Role = 4
 	// Everything.
 	Role_ROLE_ADMIN Role = 5
+	// Take backups, and nothing else. OPERATOR and ADMIN include it.
+	Role_ROLE_BACKUP Role = 6
 )
 
 // Enum value maps for Role.
@@ -909,6 +911,7 @@ var (
 		3: "ROLE_OWNER",
 		4: "ROLE_OPERATOR",
 		5: "ROLE_ADMIN",
+		6: "ROLE_BACKUP",
 	}
 	Role_value = map[string]int32{
 		"ROLE_UNSPECIFIED": 0,
@@ -917,6 +920,7 @@ var (
 		"ROLE_OWNER":       3,
 		"ROLE_OPERATOR":    4,
 		"ROLE_ADMIN":       5,
+		"ROLE_BACKUP":      6,
 	}
 )
 
@@ -2103,7 +2107,7 @@ func (x *Memory) GetTotalBytes() uint64 {
 type Grant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Role  Role                   `protobuf:"varint,1,opt,name=role,proto3,enum=spex.types.v1.Role" json:"role,omitempty"`
-	// "*" means every namespace. The roles OPERATOR and ADMIN are always for the whole cluster.
+	// "*" means every namespace. The roles BACKUP, OPERATOR and ADMIN are always for the whole cluster.
 	Namespace string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// The role is for these specifications and their instances alone; empty means all.
 	Specs         []string `protobuf:"bytes,3,rep,name=specs,proto3" json:"specs,omitempty"`
@@ -2520,7 +2524,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x0fMEMORY_LEVEL_OK\x10\x01\x12\x14\n" +
 	"\x10MEMORY_LEVEL_LOW\x10\x02\x12\x15\n" +
 	"\x11MEMORY_LEVEL_STOP\x10\x03\x12\x15\n" +
-	"\x11MEMORY_LEVEL_FULL\x10\x04*q\n" +
+	"\x11MEMORY_LEVEL_FULL\x10\x04*\x82\x01\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vROLE_READER\x10\x01\x12\x0f\n" +
@@ -2529,7 +2533,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"ROLE_OWNER\x10\x03\x12\x11\n" +
 	"\rROLE_OPERATOR\x10\x04\x12\x0e\n" +
 	"\n" +
-	"ROLE_ADMIN\x10\x05B4Z2github.com/spexio/spex/proto/spex/types/v1;typesv1b\x06proto3"
+	"ROLE_ADMIN\x10\x05\x12\x0f\n" +
+	"\vROLE_BACKUP\x10\x06B4Z2github.com/spexio/spex/proto/spex/types/v1;typesv1b\x06proto3"
 
 var (
 	file_spex_types_v1_types_proto_rawDescOnce sync.Once

@@ -1,0 +1,96 @@
+package backup
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// abandoned is how much older than the newest whole backup one without a manifest is, if nobody works on it any more.
+const abandoned = 24 * time.Hour
+
+// Prune is PruneCluster for the cluster of the newest backup.
+func Prune(ctx context.Context, s Store, keep int) (removed []string, err error) {
+	names, err := Names(ctx, s)
+	if err != nil || len(names) == 0 {
+		return nil, err
+	}
+	m, _, err := readManifest(ctx, s, names[len(names)-1])
+	if err != nil {
+		return nil, err
+	}
+	return PruneCluster(ctx, s, m.ClusterID, keep)
+}
+
+// PruneCluster removes the oldest whole backups of one cluster until keep are left, and what is left of backups that were
+// not completed. It returns the names of those that it removed, also with an error. It leaves all else alone: backups of
+// other clusters, and those whose manifest does not say whose they are.
+func PruneCluster(ctx context.Context, s Store, clusterID string, keep int) (removed []string, err error) {
+	files, err := s.List(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	backups, err := readManifests(ctx, s, wholeIn(files))
+	if err != nil {
+		return nil, err
+	}
+	var own []string
+	for _, b := range backups {
+		if b.err == nil && b.ClusterID == clusterID {
+			own = append(own, b.folder)
+		}
+	}
+	if len(own) == 0 {
+		return nil, nil
+	}
+	newest, _ := timeOf(own[len(own)-1] + "/")
+	old := append(leftovers(files, newest.Add(-abandoned)), own[:max(0, len(own)-keep)]...)
+	slices.Sort(old)
+	for _, name := range old {
+		if err := removeAll(ctx, s, name); err != nil {
+			return removed, err
+		}
+		removed = append(removed, name)
+	}
+	return removed, nil
+}
+
+// unfinishedFile matches the files that a backup has before it is complete.
+var unfinishedFile = regexp.MustCompile(`^((catalog|shard-\d+)\.snapshot(\.partial)?|manifest\.json\.partial)$`)
+
+// leftovers lists the backups that began before a time, and were not completed. Other programs name folders after the
+// time too, so a folder with any other file is none.
+func leftovers(files map[string]int64, before time.Time) (names []string) {
+	stays := map[string]bool{}
+	for file := range files {
+		if at, ok := timeOf(file); ok && at.Before(before) {
+			folder, rest, _ := strings.Cut(file, "/")
+			stays[folder] = stays[folder] || !unfinishedFile.MatchString(rest)
+		}
+	}
+	for folder := range stays {
+		if !stays[folder] {
+			names = append(names, folder)
+		}
+	}
+	return names
+}
+
+// removeAll removes a backup. Without its manifest, what is left of it is no backup.
+func removeAll(ctx context.Context, s Store, name string) error {
+	if err := s.Remove(ctx, join(name, ManifestName)); err != nil {
+		return err
+	}
+	files, err := s.List(ctx, name)
+	if err != nil {
+		return err
+	}
+	for file := range files {
+		if err := s.Remove(ctx, file); err != nil {
+			return err
+		}
+	}
+	return nil
+}
