@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/bench"
 	"github.com/spexio/spex/cmd/spex/cli"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 func TestBench(t *testing.T) {
@@ -35,16 +36,49 @@ func TestBench(t *testing.T) {
 		if b.Mode != tc.mode || b.Batch != tc.batch {
 			t.Errorf("%v: mode %s with batches of %d, want %s and %d", tc.flags, b.Mode, b.Batch, tc.mode, tc.batch)
 		}
-		if len(fake.instances) != 0 {
-			t.Errorf("%v: %d instances are left", tc.flags, len(fake.instances))
+		if len(fake.instances)+len(fake.specs) != 0 {
+			t.Errorf("%v: %d instances and %d specifications are left", tc.flags, len(fake.instances), len(fake.specs))
 		}
 	}
 	sh.mustRun(t, cli.ExitOK, "bench", "--concurrency", "2", "--instances", "3", "--duration", "5s", "--keep")
-	if len(fake.instances) != 3 {
-		t.Errorf("%d instances are kept, want 3", len(fake.instances))
+	sh.mustRun(t, cli.ExitOK, "bench", "--workload", "orders", "--concurrency", "1", "--duration", "20s")
+	sh.mustRun(t, cli.ExitOK, "bench", "--concurrency", "1", "--instances", "1", "--duration", "5s")
+	if len(fake.instances) != 3 || len(fake.specs) != 1 {
+		t.Errorf("%d instances and %d specifications are kept, want 3 and 1", len(fake.instances), len(fake.specs))
 	}
 	if !strings.Contains(sh.stdout.String(), "per second") {
 		t.Errorf("table:\n%s", sh.stdout.String())
+	}
+}
+
+// Over each protocol, a server stores exactly the steps that bench counts, and finds them correct.
+func TestBenchOverEveryProtocol(t *testing.T) {
+	sh, nodes := devShell(t, &devOptions{nodes: 1, shards: 1, dataDir: t.TempDir(), httpHost: "127.0.0.1"})
+	for _, protocol := range []string{"client", "grpc", "http --http-addr " + nodes[0].HTTPAddr()} {
+		for _, load := range []string{"--batch 1", "--batch 3", "--workload orders"} {
+			flags := "--protocol " + protocol + " " + load
+			sh.env["SPEX_NAMESPACE"] = flags
+			var b bench.ResultJSON
+			out := sh.mustRun(t, cli.ExitOK, strings.Fields("bench --keep --concurrency 1 --instances 3 --duration 20s -o json "+flags)...)
+			if err := json.Unmarshal([]byte(out), &b); err != nil {
+				t.Fatal(err)
+			}
+			list, err := nodes[0].Node().ListInstances(t.Context(), &spexv1.ListInstancesRequest{Namespace: flags, PageSize: 100})
+			if err != nil {
+				t.Fatal(err)
+			}
+			stored := int64(0)
+			for _, in := range list.GetInstances() {
+				stored += int64(in.GetSeq())
+			}
+			if b.Workload == "loop" {
+				stored -= int64(b.Instances) // they begin before the measurement
+			}
+			if b.Errors > 0 || b.Transitions <= 8 || b.Transitions != stored || b.Instances != len(list.GetInstances()) {
+				t.Errorf("%s: %d steps of %d instances are stored, result %+v", flags, stored, len(list.GetInstances()), b)
+			}
+			sh.mustRun(t, cli.ExitOK, "deviations", "--fail-on-deviation")
+		}
 	}
 }
 
@@ -57,6 +91,12 @@ func TestBenchRefusesFlagsThatDoNotFit(t *testing.T) {
 		{"--etcd", "127.0.0.1:1", "--batch", "20", "--instances", "10"},
 		{"--etcd", "nowhere"},
 		{"--concurrency", "0"},
+		{"--protocol", "udp"},
+		{"--protocol", "http"},
+		{"--protocol", "grpc", "--mode", "async"},
+		{"--http-addr", "127.0.0.1:1"},
+		{"--workload", "orders", "--batch", "2"},
+		{"--etcd-ca", "ca.crt"},
 	} {
 		sh.mustRun(t, cli.ExitUsage, append([]string{"bench", "--duration", "1s"}, flags...)...)
 	}

@@ -33,10 +33,12 @@ func BenchmarkBadDeploy(b *testing.B) {
 	if len(command) == 0 {
 		b.Skip("name a binary of spex with -servers")
 	}
-	c, err := (&system{binary: command[0], client: command[0], flags: command[1:]}).start(b.Context(), filepath.Join(b.TempDir(), "cluster"))
+	binary, err := locate(command[0])
+	check(b, err)
+	c, err := (&system{binary: binary, client: binary, flags: command[1:]}).start(b.Context(), filepath.Join(b.TempDir(), "cluster"), false)
 	defer func() { check(b, c.stop()) }()
 	check(b, err)
-	m, err := client.Dial(b.Context(), client.Options{Addresses: c.addrs})
+	m, err := client.Dial(b.Context(), client.Options{Addresses: c.ports.client})
 	check(b, err)
 	defer m.Close()
 	deploys := []deploy{

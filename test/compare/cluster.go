@@ -3,12 +3,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -28,20 +30,40 @@ const (
 type system struct {
 	name   string
 	binary string
-	// client is the spex whose 'bench' sends the load.
+	// client is this build of spex, whose 'bench' sends the load unless clientFor chooses binary.
 	client string
-	flags  []string
-	isEtcd bool
+	// benchHelp is the help of the 'bench' of binary, if that is another build of spex.
+	benchHelp string
+	flags     []string
+	isEtcd    bool
+	// profiles is the directory for CPU profiles of the servers, or "" for none.
+	profiles string
+}
+
+// clientFor returns the spex that sends a load. Another build is measured with its own Go client, if its
+// 'bench' can send the load.
+func (s *system) clientFor(r row) string {
+	if strings.Contains(s.benchHelp, cmp.Or(r.needs, "--server-pid")) {
+		return s.binary
+	}
+	return s.client
 }
 
 // cluster is a running cluster of a system.
 type cluster struct {
 	*system
+	// dir has all files, and is the working directory of servers and clients.
 	dir string
-	// addrs has the address for clients of each server.
-	addrs   []string
-	servers []*server
+	// secure is set for TLS on all ports, and clients with tokens.
+	secure bool
+	// clientEnv has the environment variables with the credentials of clients.
+	clientEnv []string
+	ports     ports
+	servers   []*server
 }
+
+// ports has an address of each kind for every server. etcd uses the first two kinds.
+type ports struct{ client, peer, gossip, http, metrics []string }
 
 // server is a running process.
 type server struct {
@@ -52,45 +74,59 @@ type server struct {
 
 // start starts a cluster with its data in a new directory, and waits until it serves. The caller calls
 // stop, also after an error.
-func (s *system) start(ctx context.Context, dir string) (*cluster, error) {
-	c := &cluster{system: s, dir: dir}
-	ports, err := freeport.Addresses(3 * members)
+func (s *system) start(ctx context.Context, dir string, secure bool) (*cluster, error) {
+	c := &cluster{system: s, dir: dir, secure: secure}
+	free, err := freeport.Addresses(5 * members)
 	if err != nil {
 		return c, err
 	}
-	if err := os.Mkdir(dir, 0o755); err != nil {
+	kinds := slices.Collect(slices.Chunk(free, members))
+	c.ports = ports{kinds[0], kinds[1], kinds[2], kinds[3], kinds[4]}
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		return c, err
 	}
-	arguments := s.spexArguments
-	if s.isEtcd {
-		arguments = s.etcdArguments
-	}
-	for i := range members {
-		c.addrs = append(c.addrs, ports[i])
-		if err := c.startServer(i, arguments(i, dir, ports)); err != nil {
+	if secure {
+		if err := c.createSecrets(ctx); err != nil {
 			return c, err
 		}
 	}
-	return c, c.await(ctx)
+	arguments, createUser := c.spexArguments, c.createSpexUser
+	if s.isEtcd {
+		arguments, createUser = c.etcdArguments, c.createEtcdUser
+	}
+	for i := range members {
+		if err := c.startServer(ctx, i, arguments(i)); err != nil {
+			return c, err
+		}
+	}
+	if err := c.await(ctx); err != nil || !secure {
+		return c, err
+	}
+	return c, createUser(ctx)
+}
+
+// command prepares a server or a client.
+func (c *cluster) command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir = c.dir
+	// Settings of the user must not change the measurement.
+	cmd.Env = slices.DeleteFunc(cmd.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "SPEX_") || strings.HasPrefix(v, "ETCD") || strings.HasPrefix(v, "OTEL_")
+	})
+	// No process outlives this program, even if the program is killed.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd
 }
 
 // startServer starts one server, with its output in a file.
-func (c *cluster) startServer(i int, args []string) error {
+func (c *cluster) startServer(ctx context.Context, i int, args []string) error {
 	log, err := os.Create(c.log(i))
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(c.binary, args...)
+	cmd := c.command(ctx, c.binary, args...)
 	cmd.Stdout, cmd.Stderr = log, log
-	// Settings of the user must not change the measurement.
-	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, "SPEX_") && !strings.HasPrefix(v, "ETCD_") {
-			cmd.Env = append(cmd.Env, v)
-		}
-	}
-	// No server outlives this program, even if the program is killed.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -105,36 +141,45 @@ func (c *cluster) startServer(i int, args []string) error {
 
 func (c *cluster) log(i int) string { return filepath.Join(c.dir, fmt.Sprintf("%d.log", i)) }
 
-// spexArguments returns the command line of a server. The addresses are for clients, peers and gossip,
-// one of each kind for every server.
-func (s *system) spexArguments(i int, dir string, ports []string) []string {
-	return append([]string{
-		"server", "--name", fmt.Sprintf("n%d", i), "--data-dir", filepath.Join(dir, strconv.Itoa(i)), "--expect", strconv.Itoa(members),
-		"--listen", ports[i], "--peer-listen", ports[members+i], "--gossip", ports[2*members+i],
-		"--join", strings.Join(ports[2*members:], ","),
-	}, s.flags...)
+func (c *cluster) spexArguments(i int) []string {
+	args := []string{
+		"server", "--name", fmt.Sprintf("n%d", i), "--data-dir", strconv.Itoa(i), "--expect", strconv.Itoa(members),
+		"--listen", c.ports.client[i], "--peer-listen", c.ports.peer[i], "--gossip", c.ports.gossip[i], "--http-listen", c.ports.http[i],
+		"--join", strings.Join(c.ports.gossip, ","),
+	}
+	if c.secure {
+		args = append(args, strings.Fields(spexSecurity)...)
+	}
+	if c.profiles != "" {
+		args = append(args, "--metrics-listen", c.ports.metrics[i], "--profiles")
+	}
+	return append(args, c.flags...)
 }
 
-func (s *system) etcdArguments(i int, dir string, ports []string) []string {
-	var initial []string
-	for m := range members {
-		initial = append(initial, fmt.Sprintf("e%d=http://%s", m, ports[members+m]))
+func (c *cluster) etcdArguments(i int) (args []string) {
+	scheme := "http://"
+	if c.secure {
+		scheme, args = "https://", strings.Fields(etcdSecurity)
 	}
-	url, peer := "http://"+ports[i], "http://"+ports[members+i]
-	return []string{
-		"--name", fmt.Sprintf("e%d", i), "--data-dir", filepath.Join(dir, strconv.Itoa(i)),
+	var initial []string
+	for m, peer := range c.ports.peer {
+		initial = append(initial, fmt.Sprintf("e%d=%s%s", m, scheme, peer))
+	}
+	url, peer := scheme+c.ports.client[i], scheme+c.ports.peer[i]
+	return append(args,
+		"--name", fmt.Sprintf("e%d", i), "--data-dir", strconv.Itoa(i),
 		"--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 		"--initial-cluster", strings.Join(initial, ","),
-	}
+	)
 }
 
 // await waits until each server acknowledges a write.
 func (c *cluster) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
-	for i, addr := range c.addrs {
+	for i, addr := range c.ports.client {
 		for {
-			_, err := c.bench(ctx, []string{addr}, "--duration", "1ms", "--concurrency", "1", "--instances", "1", "--timeout", "2s")
+			_, err := c.bench(ctx, c.client, []string{addr}, "--duration", "20ms", "--concurrency", "1", "--instances", "1", "--timeout", "2s")
 			if err == nil {
 				break
 			}

@@ -1,9 +1,11 @@
 //go:build linux
 
 // Command compare measures three Spex servers and three etcd members on this machine, in turns, and
-// prints a table for docs/benchmarks.md:
+// prints tables for docs/benchmarks.md:
 //
 //	go run ./test/compare
+//	go run ./test/compare --beside OLDER-SPEX --rows summary --duration 5s
+//	go run ./test/compare --etcd "" --rows http --turns 1 --duration 10s --profiles prof && go tool pprof prof/Spex.http.*
 //
 // One cluster runs at a time, so that the idle work of the others does not count. Each starts with empty
 // directories, takes all loads, and is killed. The client is 'spex bench' for both systems.

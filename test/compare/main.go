@@ -23,6 +23,8 @@ type options struct {
 	duration    time.Duration
 	rows        string
 	dir         string
+	spex        string
+	profiles    string
 	etcd        string
 	flags       string
 	beside      string
@@ -30,17 +32,19 @@ type options struct {
 }
 
 func main() {
-	// Linux kills the children when the thread that started them ends: see process.start.
+	// Linux kills the children when the thread that started them ends: see cluster.command.
 	runtime.LockOSThread()
 	var o options
-	flag.IntVar(&o.turns, "turns", 5, "how often to measure each system; the table has medians")
-	flag.DurationVar(&o.duration, "duration", 8*time.Second, "how long each load lasts")
-	flag.StringVar(&o.rows, "rows", "", "the loads to measure, comma separated (default "+strings.Join(rowNames(), ",")+")")
+	flag.IntVar(&o.turns, "turns", 5, "how often to measure each system; the table has medians and ranges")
+	flag.DurationVar(&o.duration, "duration", 2*time.Second, "how long each load lasts")
+	flag.StringVar(&o.rows, "rows", "", "the loads to measure, comma separated; "+summary+": those of the first table (default "+strings.Join(rowNames(), ",")+")")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where to create the temporary directory with all data")
 	flag.StringVar(&o.etcd, "etcd", "etcd", "the etcd `program`; empty for none")
 	flag.StringVar(&o.flags, "server-flags", "", "more flags for the Spex servers, for example '--shards 4'")
 	flag.StringVar(&o.beside, "beside", "", "another spex `program` to measure too")
 	flag.StringVar(&o.besideFlags, "beside-flags", "", "more flags for the servers of --beside; without --beside, this build runs with them too")
+	flag.StringVar(&o.spex, "spex", "", "the spex `program` to measure (default: build it)")
+	flag.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of each Spex server, row and turn; profiling slows the servers a little")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -66,7 +70,8 @@ func compare(ctx context.Context, o options) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	warnAboutMemory(dir)
-	systems, err := prepare(ctx, o, dir)
+	o.dir = dir
+	systems, err := prepare(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -77,7 +82,7 @@ func compare(ctx context.Context, o options) (err error) {
 			// Another system begins each turn.
 			s := systems[(turn+i)%len(systems)]
 			logf("turn %d of %d: %s", turn+1, o.turns, s.name)
-			err := measure(ctx, s, rows, o.duration, filepath.Join(dir, "data"), found)
+			err := measure(ctx, s, rows, o, turn, found)
 			if ctx.Err() != nil {
 				return errors.New("interrupted")
 			}
@@ -90,8 +95,8 @@ func compare(ctx context.Context, o options) (err error) {
 	if len(found) == 0 {
 		return errors.New("nothing was measured")
 	}
-	fmt.Printf("Medians of %d turns of %s, %d cores, %s.\n\n", o.turns, o.duration, runtime.NumCPU(), runtime.Version())
-	fmt.Print(found.table(rows, systems))
+	fmt.Printf("Median (lowest to highest) of %d turns of %s, %d cores, %s. Ratios are taken within each turn.\n\n", o.turns, o.duration, runtime.NumCPU(), runtime.Version())
+	fmt.Print(found.tables(rows, systems))
 	if failed > 0 {
 		return fmt.Errorf("%d of %d measurements failed, see above", failed, o.turns*len(systems))
 	}
@@ -99,37 +104,58 @@ func compare(ctx context.Context, o options) (err error) {
 }
 
 // prepare builds spex and returns the systems to measure.
-func prepare(ctx context.Context, o options, dir string) ([]*system, error) {
-	binary := filepath.Join(dir, "spex")
-	build := exec.CommandContext(ctx, "go", "build", "-o", binary, "github.com/spexio/spex/cmd/spex")
-	build.Stderr = os.Stderr
-	if err := build.Run(); err != nil {
-		return nil, fmt.Errorf("build spex: %w", err)
-	}
-	systems := []*system{{name: "Spex", binary: binary, client: binary, flags: strings.Fields(o.flags)}}
-	if o.beside != "" || o.besideFlags != "" {
-		other := &system{name: "beside", binary: cmp.Or(o.beside, binary), flags: strings.Fields(o.besideFlags)}
-		other.client = other.binary
-		help, err := exec.CommandContext(ctx, other.binary, "bench", "--help").Output()
-		if err != nil {
-			return nil, fmt.Errorf("%s bench --help: %w", other.binary, err)
+func prepare(ctx context.Context, o options) ([]*system, error) {
+	if o.spex == "" {
+		o.spex = filepath.Join(o.dir, "spex")
+		build := exec.CommandContext(ctx, "go", "build", "-o", o.spex, "github.com/spexio/spex/cmd/spex")
+		build.Stderr = os.Stderr
+		if err := build.Run(); err != nil {
+			return nil, fmt.Errorf("build spex: %w", err)
 		}
-		if !strings.Contains(string(help), "--server-pid") {
-			logf("%s has an older 'bench': this build's client measures its servers", other.binary)
-			other.client = binary
+	}
+	binary, err := locate(o.spex)
+	if err != nil {
+		return nil, err
+	}
+	systems := []*system{{name: "Spex", binary: binary, client: binary, flags: strings.Fields(o.flags), profiles: o.profiles}}
+	if o.beside != "" || o.besideFlags != "" {
+		other := &system{name: filepath.Base(cmp.Or(o.beside, "beside")), client: binary, flags: strings.Fields(o.besideFlags), profiles: o.profiles}
+		if strings.EqualFold(other.name, systems[0].name) {
+			other.name = "beside"
+		}
+		if other.binary, other.benchHelp, err = ask(ctx, cmp.Or(o.beside, binary), "bench", "--help"); err != nil {
+			return nil, fmt.Errorf("--beside: %w", err)
 		}
 		systems = append(systems, other)
 	}
 	if o.etcd == "" {
 		return systems, nil
 	}
-	version, err := exec.CommandContext(ctx, o.etcd, "--version").Output()
+	etcd, version, err := ask(ctx, o.etcd, "--version")
 	if err != nil {
 		logf("etcd is left out: %v. Debian's package etcd-server has it, and --etcd takes its path", err)
 		return systems, nil
 	}
-	name, _, _ := strings.Cut(strings.Replace(string(version), " Version:", "", 1), "\n")
-	return append(systems, &system{name: name, binary: o.etcd, client: binary, isEtcd: true}), nil
+	name, _, _ := strings.Cut(strings.Replace(version, " Version:", "", 1), "\n")
+	return append(systems, &system{name: name, binary: etcd, client: binary, isEtcd: true}), nil
+}
+
+// locate returns the absolute path of a program, since it will run in the directory of a cluster.
+func locate(program string) (string, error) {
+	path, err := exec.LookPath(program)
+	if err != nil {
+		return "", err
+	}
+	return filepath.Abs(path)
+}
+
+// ask locates a program, and returns what it prints with the arguments.
+func ask(ctx context.Context, program string, args ...string) (path, output string, err error) {
+	if path, err = locate(program); err != nil {
+		return "", "", err
+	}
+	out, err := exec.CommandContext(ctx, path, args...).Output()
+	return path, string(out), err
 }
 
 // warnAboutMemory logs a warning if a directory is not on a disk: a sync costs nothing in memory.

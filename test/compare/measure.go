@@ -8,93 +8,60 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/bench"
 	"github.com/spexio/spex/internal/cputime"
 )
 
-// settle is how long a new cluster may finish its start before the first measurement.
-const settle = 3 * time.Second
+const (
+	// settle is how long a new cluster may finish its start before the first measurement.
+	settle = 2 * time.Second
+	// leastIdle is the shortest measurement without a load: Linux counts processor time in steps of 10 ms.
+	leastIdle = 4 * time.Second
+)
 
-// idle is the name of the measurement without a load. Each turn has it.
-const idle = "idle"
-
-// row is one load.
-type row struct {
-	// name chooses the row on the command line, and title names it in the table.
-	name, title string
-	// spex and etcd are the flags of 'spex bench'.
-	spex, etcd []string
-}
-
-func allRows() []row {
-	same := func(name, title string, flags ...string) row { return row{name, title, flags, flags} }
-	many := []string{"--concurrency", "1024", "--instances", "4096"}
-	return []row{
-		same("1", "1 client", "--concurrency", "1", "--instances", "64"),
-		same("64", "64 steps in flight", "--concurrency", "64", "--instances", "512"),
-		same("256", "256 steps in flight", "--concurrency", "256", "--instances", "512"),
-		{"stream", "1,024 in flight, through streams", append([]string{"--mode", "stream"}, many...), many},
-		same("batch", "32 calls of 50 steps in flight", "--concurrency", "32", "--batch", "50", "--instances", "2000"),
-	}
-}
-
-// rowNames returns what --rows takes.
-func rowNames() []string {
-	names := []string{idle}
-	for _, r := range allRows() {
-		names = append(names, r.name)
-	}
-	return names
-}
-
-// chooseRows returns the rows with the given names, separated by commas, or all rows for "". For "idle"
-// it returns none.
-func chooseRows(names string) ([]row, error) {
-	all := allRows()
-	if names == "" {
-		return all, nil
-	}
-	chosen := strings.Split(names, ",")
-	for _, name := range chosen {
-		if !slices.Contains(rowNames(), name) {
-			return nil, fmt.Errorf("there is no row %q: choose from %s", name, strings.Join(rowNames(), ","))
+// measure takes one turn of a system: the rows in plain text on one new cluster, those with TLS on another.
+func measure(ctx context.Context, s *system, rows []row, o options, turn int, found results) error {
+	var errs []error
+	for _, secure := range []bool{false, true} {
+		rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.secure != secure })
+		if len(rows) == 0 {
+			continue
 		}
+		c, err := s.start(ctx, filepath.Join(o.dir, "data"), secure)
+		if err == nil {
+			err = c.measure(ctx, rows, o.duration, turn, found)
+		}
+		errs = append(errs, err, c.stop())
 	}
-	return slices.DeleteFunc(all, func(r row) bool { return !slices.Contains(chosen, r.name) }), nil
+	return errors.Join(errs...)
 }
 
-// measure starts a cluster, measures it without a load and with each row, and stops it.
-func measure(ctx context.Context, s *system, rows []row, duration time.Duration, dir string, found results) (err error) {
-	c, err := s.start(ctx, dir)
-	defer func() { err = errors.Join(err, c.stop()) }()
-	if err != nil {
-		return err
-	}
-	if err := sleep(ctx, settle); err != nil {
-		return err
-	}
-	cores, err := c.idle(ctx, duration)
-	if err != nil {
-		return err
-	}
-	found.add(idle, s, figures{idle: cores})
-	logf("  %-6s  %s of a core for each server", idle, percent(cores))
+// measure goes on with the next row when one fails.
+func (c *cluster) measure(ctx context.Context, rows []row, duration time.Duration, turn int, found results) error {
+	errs := []error{sleep(ctx, settle)}
 	for _, r := range rows {
-		f, err := c.load(ctx, r, duration)
-		if err != nil {
-			return fmt.Errorf("row %s: %w", r.name, err)
+		var f figures
+		var err error
+		if r.name == idle {
+			f.idle, err = c.idle(ctx, max(duration, leastIdle))
+		} else {
+			saved := c.profile(ctx, fmt.Sprintf("%s.%s.turn%d", c.name, r.name, turn+1), duration)
+			f, err = c.load(ctx, r, duration)
+			err = errors.Join(err, saved())
 		}
-		f.work = max(0, f.cpu-cores/f.rate*1e6)
-		found.add(r.name, s, f)
-		// On a quiet machine a cluster and its client get nearly all cores under the heavy loads.
-		logf("  %-6s  %s  (%.1f cores)", r.name, strings.Join(f.cells(), "  "), f.rate*f.cpu/1e6)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("row %s: %w", r.name, err))
+			continue
+		}
+		found.add(cell{r.name, c.name}, turn, f)
+		logf("  %-10s  %s", r.name, f)
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 // idle returns how many cores all servers use together without a load.
@@ -125,11 +92,14 @@ func (c *cluster) used() (total time.Duration, err error) {
 
 // load measures the cluster under one load.
 func (c *cluster) load(ctx context.Context, r row, duration time.Duration) (figures, error) {
-	flags := r.spex
-	if c.isEtcd {
-		flags = r.etcd
+	flags := append(strings.Fields(r.flags), "--duration", duration.String())
+	if !c.isEtcd {
+		flags = append(flags, strings.Fields(r.spexFlags)...)
+		if slices.Contains(flags, "http") {
+			flags = append(flags, "--http-addr", strings.Join(c.ports.http, ","))
+		}
 	}
-	b, err := c.bench(ctx, c.addrs, append([]string{"--duration", duration.String()}, flags...)...)
+	b, err := c.bench(ctx, c.clientFor(r), c.ports.client, flags...)
 	if err != nil {
 		return figures{}, err
 	}
@@ -139,11 +109,11 @@ func (c *cluster) load(ctx context.Context, r row, duration time.Duration) (figu
 	if b.Servers != members {
 		return figures{}, fmt.Errorf("only %d of %d servers run", b.Servers, members)
 	}
-	return figures{rate: b.TransitionsPerSecond, p50: b.P50Millis, p99: b.P99Millis, cpu: b.ClientMicros + b.ServerMicros}, nil
+	return figures{rate: b.TransitionsPerSecond, p50: b.P50Millis, p99: b.P99Millis, servers: b.ServerMicros, client: b.ClientMicros}, nil
 }
 
 // bench runs 'spex bench' against servers of the cluster.
-func (c *cluster) bench(ctx context.Context, addrs []string, flags ...string) (result bench.ResultJSON, err error) {
+func (c *cluster) bench(ctx context.Context, program string, addrs []string, flags ...string) (result bench.ResultJSON, err error) {
 	// The cluster is deleted as a whole, so nobody waits for the deletion of instances.
 	args := append([]string{"bench", "-o", "json", "--keep"}, flags...)
 	if c.isEtcd {
@@ -154,17 +124,26 @@ func (c *cluster) bench(ctx context.Context, addrs []string, flags ...string) (r
 	for _, s := range c.servers {
 		args = append(args, "--server-pid", fmt.Sprint(s.cmd.Process.Pid))
 	}
-	cmd := exec.CommandContext(ctx, c.client, args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out, err := cmd.Output()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
-		err = fmt.Errorf("spex bench: %w: %s", err, exit.Stderr)
+	if c.isEtcd && c.secure {
+		args = append(args, "--etcd-ca", "ca.crt")
 	}
+	out, err := c.run(ctx, program, args...)
 	if err != nil {
 		return result, err
 	}
 	return result, json.Unmarshal(out, &result)
+}
+
+// run runs a command of spex as a client of the cluster, and returns its output.
+func (c *cluster) run(ctx context.Context, program string, args ...string) ([]byte, error) {
+	cmd := c.command(ctx, program, args...)
+	cmd.Env = append(cmd.Env, c.clientEnv...)
+	out, err := cmd.Output()
+	var exit *exec.ExitError
+	if errors.As(err, &exit) {
+		err = fmt.Errorf("spex %s: %w: %s", args[0], err, exit.Stderr)
+	}
+	return out, err
 }
 
 // sleep returns early, with an error, when ctx ends.

@@ -10,24 +10,50 @@ import (
 
 // figures are the results of one measurement.
 type figures struct {
-	// rate is in steps a second, the quantiles are in milliseconds, and cpu is the processor time of
-	// a step in microseconds, for all servers and the client together.
-	rate, p50, p99, cpu float64
-	// work is cpu without what the servers would have used without a load. On a busy machine steps are
-	// slow, and cpu is mostly idle work.
-	work float64
+	// rate is in steps a second, and the quantiles are in milliseconds.
+	rate, p50, p99 float64
+	// servers and client are the processor time of a step in microseconds: of all servers together, and of
+	// the load generator.
+	servers, client float64
 	// idle is how many cores all servers use together without a load.
 	idle float64
 }
 
-// cells writes the figures as they stand in the table.
-func (f figures) cells() []string {
-	micros := func(v float64) string { return thousands(v) + " µs" }
-	return []string{thousands(f.rate), fmt.Sprintf("%.2f ms", f.p50), fmt.Sprintf("%.2f ms", f.p99), micros(f.cpu), micros(f.work)}
+// String writes the figures for the log. On a quiet machine the heavy loads get nearly all cores.
+func (f figures) String() string {
+	if f.rate == 0 {
+		return idleShare.format(idleShare.of(f)) + " " + idleShare.title
+	}
+	return fmt.Sprintf("%s a second, p50 %.2f ms, p99 %.2f ms, servers %.1f µs, client %.1f µs (%.1f cores)",
+		thousands(f.rate), f.p50, f.p99, f.servers, f.client, f.rate*(f.servers+f.client)/1e6)
 }
 
-// percent writes the share of a core that one server uses, from the cores of all.
-func percent(cores float64) string { return fmt.Sprintf("%.1f %%", 100*cores/members) }
+// column is one of the figures.
+type column struct {
+	title  string
+	of     func(figures) float64
+	format func(float64) string
+}
+
+var (
+	rate       = column{"steps a second", func(f figures) float64 { return f.rate }, thousands}
+	p50        = column{"p50, ms", func(f figures) float64 { return f.p50 }, threeDigits}
+	p99        = column{"p99, ms", func(f figures) float64 { return f.p99 }, threeDigits}
+	serverTime = column{"servers' processor time a step, µs", func(f figures) float64 { return f.servers }, threeDigits}
+	clientTime = column{"client's, µs", func(f figures) float64 { return f.client }, threeDigits}
+	idleShare  = column{"% of a core, each server", func(f figures) float64 { return 100 * f.idle / members }, threeDigits}
+)
+
+// threeDigits writes a number with as many decimals as fit into three digits.
+func threeDigits(v float64) string {
+	switch {
+	case v < 10:
+		return fmt.Sprintf("%.2f", v)
+	case v < 100:
+		return fmt.Sprintf("%.1f", v)
+	}
+	return thousands(v)
+}
 
 // thousands writes a number without decimals, and with commas.
 func thousands(v float64) string {
@@ -41,71 +67,120 @@ func thousands(v float64) string {
 // cell is a place in the table.
 type cell struct{ row, system string }
 
-// results has the figures of each turn.
-type results map[cell][]figures
+// results has the figures of each turn that did not fail.
+type results map[cell]map[int]figures
 
-func (r results) add(row string, s *system, f figures) {
-	key := cell{row, s.name}
-	r[key] = append(r[key], f)
+func (r results) add(c cell, turn int, f figures) {
+	if r[c] == nil {
+		r[c] = map[int]figures{}
+	}
+	r[c][turn] = f
 }
 
-// median returns the median of each figure on its own.
-func (r results) median(c cell) (m figures, ok bool) {
-	of := func(field func(figures) float64) float64 {
-		var values []float64
-		for _, f := range r[c] {
-			values = append(values, field(f))
+// spread writes the median of values, and their range if there are several.
+func spread(values []float64, format func(float64) string) string {
+	slices.Sort(values)
+	n := len(values)
+	switch n {
+	case 0:
+		return "-"
+	case 1:
+		return format(values[0])
+	}
+	return fmt.Sprintf("%s (%s to %s)", format((values[(n-1)/2]+values[n/2])/2), format(values[0]), format(values[n-1]))
+}
+
+func (r results) value(c cell, col column) string {
+	var values []float64
+	for _, f := range r[c] {
+		values = append(values, col.of(f))
+	}
+	return spread(values, col.format)
+}
+
+// ratio divides a by b turn by turn, so that a slow minute of the machine counts against both.
+func (r results) ratio(a, b cell, col column) string {
+	var values []float64
+	for turn, f := range r[a] {
+		if divisor := col.of(r[b][turn]); divisor > 0 {
+			values = append(values, col.of(f)/divisor)
 		}
-		slices.Sort(values)
-		return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 	}
-	if len(r[c]) == 0 {
-		return m, false
-	}
-	return figures{
-		rate: of(func(f figures) float64 { return f.rate }),
-		p50:  of(func(f figures) float64 { return f.p50 }),
-		p99:  of(func(f figures) float64 { return f.p99 }),
-		cpu:  of(func(f figures) float64 { return f.cpu }),
-		work: of(func(f figures) float64 { return f.work }),
-		idle: of(func(f figures) float64 { return f.idle }),
-	}, true
+	return spread(values, threeDigits)
 }
 
-// table writes the medians in Markdown. Below the figures of each other system stands what the first
-// system has, divided by them.
-func (r results) table(rows []row, systems []*system) string {
-	var out strings.Builder
-	if len(rows) > 0 {
-		out.WriteString("| load | | steps a second | p50 | p99 | processor time a step | without idle work |\n|---|---|---|---|---|---|---|\n")
+// tables writes the results in Markdown. Ratios are what the first system has, divided by what another has.
+func (r results) tables(rows []row, systems []*system) string {
+	var out []string
+	for _, lines := range [][][]string{r.summary(rows, systems), r.details(rows, systems), r.withoutLoad(systems)} {
+		if len(lines) > 1 {
+			out = append(out, markdown(lines))
+		}
 	}
+	return strings.Join(out, "\n")
+}
+
+// summary has the one figure by which each of the main rows is judged.
+func (r results) summary(rows []row, systems []*system) [][]string {
+	head := []string{"load", "figure", systems[0].name}
+	for _, s := range systems[1:] {
+		head = append(head, systems[0].name+" / "+s.name)
+	}
+	lines := [][]string{head}
 	for _, row := range rows {
-		first, measured := r.median(cell{row.name, systems[0].name})
-		title := " " + row.title // in the first line of the load only
-		for i, s := range systems {
-			f, ok := r.median(cell{row.name, s.name})
-			if !ok {
+		if row.summary == nil {
+			continue
+		}
+		first := cell{row.name, systems[0].name}
+		line := []string{row.title, row.summary.title, r.value(first, *row.summary)}
+		for _, s := range systems[1:] {
+			line = append(line, r.ratio(first, cell{row.name, s.name}, *row.summary))
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+func (r results) details(rows []row, systems []*system) (lines [][]string) {
+	add := func(title, system string, text func(column) string) {
+		lines = append(lines, []string{title, system, text(rate), text(p50), text(p99), text(serverTime), text(clientTime)})
+	}
+	add("load", "", func(col column) string { return col.title })
+	for _, row := range rows {
+		first, title := cell{row.name, systems[0].name}, row.title
+		for _, s := range systems {
+			c := cell{row.name, s.name}
+			if row.name == idle || r[c] == nil {
 				continue
 			}
-			fmt.Fprintf(&out, "|%s | %s | %s |\n", title, s.name, strings.Join(f.cells(), " | "))
-			title = ""
-			if i > 0 && measured {
-				fmt.Fprintf(&out, "| | *%s / %s* | %s |\n", systems[0].name, s.name, strings.Join(ratios(first, f), " | "))
+			add(title, s.name, func(col column) string { return r.value(c, col) })
+			title = "" // in the first line of the load only
+			if c != first && r[first] != nil {
+				add("", "*"+first.system+" / "+s.name+"*", func(col column) string { return "*" + r.ratio(first, c, col) + "*" })
 			}
 		}
 	}
-	out.WriteString("\n| without a load | of a core, each server |\n|---|---|\n")
+	return lines
+}
+
+func (r results) withoutLoad(systems []*system) [][]string {
+	lines := [][]string{{"without a load", idleShare.title}}
 	for _, s := range systems {
-		if f, ok := r.median(cell{idle, s.name}); ok {
-			fmt.Fprintf(&out, "| %s | %s |\n", s.name, percent(f.idle))
+		if c := (cell{idle, s.name}); r[c] != nil {
+			lines = append(lines, []string{s.name, r.value(c, idleShare)})
+		}
+	}
+	return lines
+}
+
+// markdown writes a table whose first line is its head.
+func markdown(lines [][]string) string {
+	var out strings.Builder
+	for i, line := range lines {
+		out.WriteString(strings.ReplaceAll("| "+strings.Join(line, " | ")+" |\n", "  ", " "))
+		if i == 0 {
+			out.WriteString(strings.Repeat("|---", len(line)) + "|\n")
 		}
 	}
 	return out.String()
-}
-
-func ratios(a, b figures) (cells []string) {
-	for _, pair := range [][2]float64{{a.rate, b.rate}, {a.p50, b.p50}, {a.p99, b.p99}, {a.cpu, b.cpu}, {a.work, b.work}} {
-		cells = append(cells, fmt.Sprintf("*%.2f*", pair[0]/pair[1]))
-	}
-	return cells
 }

@@ -11,28 +11,30 @@ func TestTable(t *testing.T) {
 	}
 	systems := []*system{{name: "Spex"}, {name: "beside"}, {name: "etcd 3"}}
 	found := results{
-		{"64", "Spex"}: {
-			{rate: 90, p50: 3, p99: 8, cpu: 1000, work: 900}, {rate: 30_000, p50: 1, p99: 8, cpu: 3000, work: 2000},
-			{rate: 2000, p50: 2, p99: 8, cpu: 2000, work: 1700},
-		},
-		{"64", "etcd 3"}:   {{rate: 900, p50: 4, p99: 2, cpu: 400, work: 300}, {rate: 1100, p50: 4, p99: 2, cpu: 600, work: 500}},
-		{"256", "beside"}:  {{rate: 1_234_567, p50: 1.256, p99: 2, cpu: 31.6, work: 30}},
-		{"idle", "Spex"}:   {{idle: 0.6}},
-		{"idle", "etcd 3"}: {{idle: 0.03}, {idle: 0.06}},
+		{"256", "Spex"}: {0: {rate: 90, p50: 3, servers: 10}, 1: {rate: 30_000, p50: 1, servers: 30}, 2: {rate: 2000, p50: 2, servers: 20}},
+		// The second turn has failed, so that of Spex is in no ratio.
+		{"256", "etcd 3"}:  {0: {rate: 900, p50: 4, servers: 100}, 2: {rate: 1000, p50: 8, servers: 40}},
+		{"64", "beside"}:   {0: {rate: 1_234_567, p50: 1.256, p99: 2, servers: 31.6, client: 300}},
+		{"idle", "Spex"}:   {0: {idle: 0.6}},
+		{"idle", "etcd 3"}: {0: {idle: 0.03}, 1: {idle: 0.06}},
 	}
-	const want = `| load | | steps a second | p50 | p99 | processor time a step | without idle work |
-|---|---|---|---|---|---|---|
-| 64 steps in flight | Spex | 2,000 | 2.00 ms | 8.00 ms | 2,000 µs | 1,700 µs |
-| | etcd 3 | 1,000 | 4.00 ms | 2.00 ms | 500 µs | 400 µs |
-| | *Spex / etcd 3* | *2.00* | *0.50* | *4.00* | *4.00* | *4.25* |
-| 256 steps in flight | beside | 1,234,567 | 1.26 ms | 2.00 ms | 32 µs | 30 µs |
+	const want = `| load | figure | Spex | Spex / beside | Spex / etcd 3 |
+|---|---|---|---|---|
+| 256 steps in flight | steps a second | 2,000 (90 to 30,000) | - | 1.05 (0.10 to 2.00) |
 
-| without a load | of a core, each server |
+| load | | steps a second | p50, ms | p99, ms | servers' processor time a step, µs | client's, µs |
+|---|---|---|---|---|---|---|
+| 64 steps in flight | beside | 1,234,567 | 1.26 | 2.00 | 31.6 | 300 |
+| 256 steps in flight | Spex | 2,000 (90 to 30,000) | 2.00 (1.00 to 3.00) | 0.00 (0.00 to 0.00) | 20.0 (10.0 to 30.0) | 0.00 (0.00 to 0.00) |
+| | etcd 3 | 950 (900 to 1,000) | 6.00 (4.00 to 8.00) | 0.00 (0.00 to 0.00) | 70.0 (40.0 to 100) | 0.00 (0.00 to 0.00) |
+| | *Spex / etcd 3* | *1.05 (0.10 to 2.00)* | *0.50 (0.25 to 0.75)* | *-* | *0.30 (0.10 to 0.50)* | *-* |
+
+| without a load | % of a core, each server |
 |---|---|
-| Spex | 20.0 % |
-| etcd 3 | 1.5 % |
+| Spex | 20.0 |
+| etcd 3 | 1.50 (1.00 to 2.00) |
 `
-	if got := found.table(rows, systems); got != want {
+	if got := found.tables(rows, systems); got != want {
 		t.Errorf("table\n%s\nwant\n%s", got, want)
 	}
 }
@@ -40,6 +42,9 @@ func TestTable(t *testing.T) {
 func TestChooseRows(t *testing.T) {
 	if all, err := chooseRows(""); err != nil || len(all) != len(allRows()) {
 		t.Errorf("%d rows, %v", len(all), err)
+	}
+	if rows, err := chooseRows("summary,tls,256"); err != nil || len(rows) != 6 {
+		t.Errorf("the summary and one more: %d rows, %v", len(rows), err)
 	}
 	if rows, err := chooseRows("64,unknown"); err == nil {
 		t.Errorf("rows %v for an unknown name", rows)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/cputime"
 )
 
 const (
@@ -35,7 +34,19 @@ const (
 	modeBatch  mode = "batch"
 )
 
+// protocol is what carries the steps.
+type protocol string
+
+// The values of --protocol.
+const (
+	protocolClient protocol = "client"
+	protocolGRPC   protocol = "grpc"
+	protocolHTTP   protocol = "http"
+)
+
 type flags struct {
+	protocol    protocol
+	workload    workload
 	mode        mode
 	concurrency int
 	instances   int
@@ -43,6 +54,8 @@ type flags struct {
 	duration    time.Duration
 	keep        bool
 	etcd        []string
+	etcdCA      string
+	httpAddrs   []string
 	servers     []int
 }
 
@@ -57,7 +70,8 @@ sending one to its acknowledgement, and the processor time that one takes.
 
 The command applies a specification of its own, ` + specName + `, begins --instances
 instances of it, and keeps --concurrency steps or requests in flight. Afterwards it
-deletes the instances. With several --addr the requests go to all of them in turn.
+deletes the instances, and the specification unless another run has instances of it.
+With several --addr the requests go to all of them in turn.
 --mode chooses how a program would send the steps:
 
   calls   calls that wait for their responses, each with one step
@@ -66,14 +80,28 @@ deletes the instances. With several --addr the requests go to all of them in tur
   stream  streams; give more --instances than --concurrency, since the steps of one
           instance wait for each other
 
+--protocol chooses what carries calls and batches:
+
+  client  the Go client, which sends each step to the leader of its shard
+  grpc    plain unary gRPC, as from generated stubs: no retries
+  http    HTTP/1.1 with JSON, to --http-addr: no retries
+
+With --workload orders there is no fixed set of instances. Each caller begins an
+order of ` + ordersSpecName + ` with a new UUID and 200 bytes of metadata, sends its
+seven transitions, and begins the next. All eight steps count.
+
+TLS and the token are those of every command. The token needs the role owner.
+
 On Linux the command also measures the servers that run on this machine, if this user
 may read their processes. It finds them by the addresses where they listen, or takes
 the process ids of --server-pid.
 
-With --etcd the same load goes to an etcd without TLS, as puts of 256 bytes, or as
-transactions of --batch puts.`,
+With --etcd the same load goes to an etcd, as puts of 256 bytes, or as transactions
+of --batch puts. With --etcd-ca the command uses TLS, and logs in if ETCDCTL_USER
+has NAME:PASSWORD.`,
 		Example: `  spex bench --concurrency 64 --instances 1000 --duration 10s
   spex bench --mode stream --concurrency 1024 --instances 4096
+  spex bench --protocol http --http-addr 127.0.0.1:7380 --workload orders
   spex bench --etcd 127.0.0.1:2379 --concurrency 64`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -83,15 +111,23 @@ transactions of --batch puts.`,
 			return runBench(cmd.Context(), a, f)
 		},
 	}
+	f.addTo(cmd)
+	return cmd
+}
+
+func (f *flags) addTo(cmd *cobra.Command) {
+	cmd.Flags().StringVar((*string)(&f.protocol), "protocol", string(protocolClient), "client, grpc or http")
+	cmd.Flags().StringVar((*string)(&f.workload), "workload", string(workloadLoop), "loop or orders")
+	cmd.Flags().StringSliceVar(&f.httpAddrs, "http-addr", nil, "`host:port` of a server's --http-listen, for --protocol http; repeatable or comma separated")
+	cmd.Flags().StringVar(&f.etcdCA, "etcd-ca", "", "connect to --etcd with TLS, and trust the certificate authorities in this PEM `file`")
 	cmd.Flags().StringVar((*string)(&f.mode), "mode", "", "calls, batch, async or stream (default calls, or batch with --batch)")
 	cmd.Flags().IntVar(&f.concurrency, "concurrency", 64, "steps or requests in flight at a time")
 	cmd.Flags().IntVar(&f.instances, "instances", 1000, "instances that take the steps")
 	cmd.Flags().IntVar(&f.batch, "batch", 1, fmt.Sprintf("steps of one request (with --mode batch %d, unless you give more than 1)", defaultBatch))
 	cmd.Flags().Var((*cli.Duration)(&f.duration), "duration", "how long to send")
-	cmd.Flags().BoolVar(&f.keep, "keep", false, "do not delete the instances afterwards")
+	cmd.Flags().BoolVar(&f.keep, "keep", false, "do not delete the instances and the specification afterwards")
 	cmd.Flags().StringSliceVar(&f.etcd, "etcd", nil, "`host:port` of an etcd member to measure instead of Spex, repeatable or comma separated")
 	cmd.Flags().IntSliceVar(&f.servers, "server-pid", nil, "process `id` of a server on this machine, repeatable (default: those that listen at the addresses)")
-	return cmd
 }
 
 // complete checks the flags, and fills in the mode and the size of a batch.
@@ -118,10 +154,40 @@ func (f *flags) complete() error {
 		return cli.Usagef("--mode must be calls, batch, async or stream")
 	case f.mode != modeBatch && f.batch > 1:
 		return cli.Usagef("--batch needs --mode batch")
+	case f.workload != workloadLoop && f.workload != workloadOrders:
+		return cli.Usagef("--workload must be loop or orders")
+	case f.workload == workloadOrders && f.mode != modeCalls:
+		return cli.Usagef("--workload orders takes --mode calls")
+	}
+	return f.completeTarget()
+}
+
+// completeTarget checks the flags that say where the steps go, and fills in the protocol for etcd.
+func (f *flags) completeTarget() error {
+	if len(f.etcd) > 0 && f.protocol == protocolClient {
+		f.protocol = protocolGRPC
+	}
+	spexOverHTTP := f.protocol == protocolHTTP && len(f.etcd) == 0
+	switch {
+	case !slices.Contains([]protocol{protocolClient, protocolGRPC, protocolHTTP}, f.protocol):
+		return cli.Usagef("--protocol must be client, grpc or http")
 	case len(f.etcd) > 0 && f.mode != modeCalls && f.mode != modeBatch:
 		return cli.Usagef("--etcd takes --mode calls or batch")
 	case len(f.etcd) > 0 && f.batch > f.instances:
 		return cli.Usagef("--etcd needs as many --instances as --batch: etcd refuses two puts for one key in a transaction")
+	case f.protocol != protocolClient && f.mode != modeCalls && f.mode != modeBatch:
+		return cli.Usagef("--protocol %s takes --mode calls or batch", f.protocol)
+	case spexOverHTTP && len(f.httpAddrs) == 0:
+		return cli.Usagef("--protocol http needs --http-addr, for example 127.0.0.1:7380")
+	case !spexOverHTTP && len(f.httpAddrs) > 0:
+		return cli.Usagef("--http-addr needs --protocol http, and is not for --etcd")
+	case f.etcdCA != "" && len(f.etcd) == 0:
+		return cli.Usagef("--etcd-ca needs --etcd: for Spex give --ca")
+	}
+	for _, addr := range f.httpAddrs {
+		if err := cli.CheckAddress(addr); err != nil {
+			return cli.Usagef("--http-addr %q: %v: give host:port, for example 127.0.0.1:7380", addr, err)
+		}
 	}
 	for _, addr := range f.etcd {
 		if err := cli.CheckAddress(addr); err != nil {
@@ -141,7 +207,7 @@ func runBench(ctx context.Context, a *cli.App, f flags) error {
 	out, err := measure(ctx, a, run, servers)
 	if !f.keep {
 		if cleanErr := clean(ctx, run, a.Options.Timeout); cleanErr != nil {
-			a.Warnf("some instances of %s are left: %v", specName, cleanErr)
+			a.Warnf("%s is left, perhaps with instances: %v", f.workload.specName(), cleanErr)
 		}
 	}
 	if err != nil {
@@ -166,47 +232,10 @@ func clean(ctx context.Context, run *run, patience time.Duration) error {
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), patience)
 		defer cancel()
 	}
-	return run.each(ctx, run.system.remove)
-}
-
-// target is a system with its connections.
-type target interface {
-	system
-	io.Closer
-}
-
-// connect returns the system to measure, and the processes of its servers on this machine.
-func connect(ctx context.Context, a *cli.App, f flags) (target, []int, error) {
-	if len(f.etcd) > 0 {
-		e, err := dialEtcd(ctx, f.etcd, a.Options.Timeout)
-		if err != nil {
-			return nil, nil, err
-		}
-		return e, f.processes(f.etcd), nil
+	if err := run.each(ctx, run.system.remove); err != nil {
+		return err
 	}
-	addrs, err := a.Addresses()
-	if err != nil {
-		return nil, nil, err
-	}
-	s, err := dialSpex(ctx, client.Options{Addresses: addrs, Namespace: a.Namespace(), Timeout: a.Options.Timeout, Spread: true, TLSFiles: a.TLSFiles()}, f.concurrency)
-	if err != nil {
-		return nil, nil, err
-	}
-	// The other servers of the cluster work for each step too.
-	if status, err := s.Status(ctx, false); err == nil {
-		for _, node := range status.GetNodes() {
-			addrs = append(addrs, node.GetClientAddress())
-		}
-	}
-	return s, f.processes(addrs), nil
-}
-
-// processes returns the processes of the servers at the addresses, or those of --server-pid.
-func (f *flags) processes(addrs []string) []int {
-	if len(f.servers) > 0 {
-		return f.servers
-	}
-	return cputime.Listeners(addrs)
+	return run.system.finish(ctx)
 }
 
 // measure begins the instances and sends steps for the given time.

@@ -5,43 +5,37 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/spexio/spex/spec"
 )
 
 // etcdValueBytes is the size of the values in etcd.
 const etcdValueBytes = 256
 
-// unresolved begins the target of a connection, so that gRPC leaves the address as it is.
-const unresolved = "passthrough:///"
-
 // etcd is a cluster of etcd members. Its calls go to all members in turn, as those of etcd's own client.
 // The requests are encoded by hand, which takes less processor time than etcd's client does.
 type etcd struct {
-	members []*grpc.ClientConn
-	next    atomic.Uint64
-	// timeout limits each call.
-	timeout time.Duration
+	members *grpcCaller
 	value   []byte
 }
 
-// dialEtcd connects to etcd without TLS, and checks that each member answers. The caller closes the
-// connections.
-func dialEtcd(ctx context.Context, addrs []string, timeout time.Duration) (*etcd, error) {
-	e := &etcd{timeout: timeout, value: make([]byte, etcdValueBytes)}
-	for _, addr := range addrs {
-		conn, err := grpc.NewClient(unresolved+addr,
-			grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodec(rawCodec{})))
-		if err != nil {
-			return nil, errors.Join(err, e.Close())
-		}
-		e.members = append(e.members, conn)
+// dialEtcd connects to etcd, logs in unless user is empty, and checks that each member responds. The
+// caller closes the connections.
+func dialEtcd(ctx context.Context, members *endpoints, user string) (*etcd, error) {
+	caller, err := members.dialGRPC(grpc.ForceCodec(rawCodec{}))
+	if err != nil {
+		return nil, err
 	}
-	for range e.members {
+	e := &etcd{members: caller, value: make([]byte, etcdValueBytes)}
+	if user != "" {
+		if members.authorization, err = e.logIn(ctx, user); err != nil {
+			return nil, errors.Join(fmt.Errorf("log in to etcd as ETCDCTL_USER: %w", err), e.Close())
+		}
+	}
+	for range members.addrs {
 		if err := e.call(ctx, "Range", appendField(nil, 1, []byte(specName))); err != nil { // RangeRequest.key
 			return nil, errors.Join(err, e.Close())
 		}
@@ -49,29 +43,38 @@ func dialEtcd(ctx context.Context, addrs []string, timeout time.Duration) (*etcd
 	return e, nil
 }
 
+// logIn returns a token for NAME:PASSWORD.
+func (e *etcd) logIn(ctx context.Context, user string) (string, error) {
+	name, password, _ := strings.Cut(user, ":")
+	request := appendField(appendField(nil, 1, []byte(name)), 2, []byte(password)) // AuthenticateRequest
+	var response []byte
+	if err := e.members.call(ctx, "/etcdserverpb.Auth/Authenticate", request, &response); err != nil {
+		return "", err
+	}
+	for {
+		number, kind, size := protowire.ConsumeField(response)
+		if size < 0 {
+			return "", errors.New("the response has no token")
+		}
+		if number == 2 && kind == protowire.BytesType { // AuthenticateResponse.token
+			token, _ := protowire.ConsumeString(response[protowire.SizeTag(number):])
+			return token, nil
+		}
+		response = response[size:]
+	}
+}
+
 // Close closes the connections.
-func (e *etcd) Close() error {
-	var errs []error
-	for _, conn := range e.members {
-		errs = append(errs, conn.Close())
-	}
-	return errors.Join(errs...)
-}
+func (e *etcd) Close() error { return e.members.close() }
 
-// call sends an encoded request to the next member. The answers of etcd have nothing that bench needs.
+// call sends an encoded request to the next member. The response has nothing that bench needs.
 func (e *etcd) call(ctx context.Context, method string, request []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, e.timeout)
-	defer cancel()
-	conn := e.members[e.next.Add(1)%uint64(len(e.members))]
-	if err := conn.Invoke(ctx, "/etcdserverpb.KV/"+method, request, new([]byte)); err != nil {
-		return fmt.Errorf("etcd at %s: %w", strings.TrimPrefix(conn.Target(), unresolved), err)
-	}
-	return nil
+	return e.members.call(ctx, "/etcdserverpb.KV/"+method, request, new([]byte))
 }
 
-func (e *etcd) begin(ctx context.Context, id string) error { return e.step(ctx, id) }
+func (e *etcd) begin(ctx context.Context, id string) error { return e.step(ctx, id, tick) }
 
-func (e *etcd) step(ctx context.Context, id string) error {
+func (e *etcd) step(ctx context.Context, id string, _ spec.Transition) error {
 	return e.call(ctx, "Put", e.putRequest(id))
 }
 
@@ -90,6 +93,8 @@ func (e *etcd) batch(ctx context.Context, ids []string) (acknowledged int64, err
 func (e *etcd) remove(ctx context.Context, id string) error {
 	return e.call(ctx, "DeleteRange", appendField(nil, 1, []byte(id))) // DeleteRangeRequest.key
 }
+
+func (e *etcd) finish(context.Context) error { return nil }
 
 // putRequest encodes a PutRequest with its fields key and value.
 func (e *etcd) putRequest(id string) []byte {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -86,6 +87,13 @@ func TestEtcdRequests(t *testing.T) {
 			return err
 		}
 		method, _ := grpc.MethodFromServerStream(stream)
+		if method == "/etcdserverpb.Auth/Authenticate" {
+			_, login := fields(t, request)
+			return stream.SendMsg(appendField(appendField(nil, 1, []byte("header")), 2, slices.Concat(login...)))
+		}
+		if token := metadata.ValueFromIncomingContext(stream.Context(), "authorization"); !slices.Equal(token, []string{"rootsecret"}) {
+			t.Errorf("%s with the token %q", method, token)
+		}
 		fake.serve(t, method, request)
 		return stream.SendMsg([]byte{})
 	}))
@@ -101,7 +109,7 @@ func TestEtcdRequests(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	e, err := dialEtcd(t.Context(), []string{lis.Addr().String(), lis.Addr().String()}, 10*time.Second)
+	e, err := dialEtcd(t.Context(), &endpoints{addrs: []string{lis.Addr().String(), lis.Addr().String()}, timeout: 10 * time.Second}, "root:secret")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +138,7 @@ func TestEtcdRequests(t *testing.T) {
 	}
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
-	if err := e.step(ended, "a"); err == nil || !strings.Contains(err.Error(), lis.Addr().String()) {
+	if err := e.step(ended, "a", tick); err == nil || !strings.Contains(err.Error(), lis.Addr().String()) {
 		t.Errorf("error %v does not name the member", err)
 	}
 }

@@ -18,6 +18,8 @@ type ResultJSON struct {
 	Errors               int64   `json:"errors"`                 // requests that failed after all retries
 	Seconds              float64 `json:"seconds"`
 	Mode                 string  `json:"mode"`             // how the transitions were sent
+	Protocol             string  `json:"protocol"`         // what carried them: `client`, `grpc` or `http`
+	Workload             string  `json:"workload"`         // `loop` or `orders`
 	Concurrency          int     `json:"concurrency"`      // how many were in flight
 	Instances            int     `json:"instances"`        // instances that took them
 	Batch                int     `json:"batch"`            // transitions in each request
@@ -41,8 +43,10 @@ func (r *run) result(took time.Duration, before, after usage) ResultJSON {
 		Errors:               r.errs.Load(),
 		Seconds:              cli.Round3(took.Seconds()),
 		Mode:                 string(r.flags.mode),
+		Protocol:             string(r.flags.protocol),
+		Workload:             string(r.flags.workload),
 		Concurrency:          r.flags.concurrency,
-		Instances:            r.flags.instances,
+		Instances:            len(r.ids),
 		Batch:                r.flags.batch,
 		ClientMicros:         perStep(own),
 		ServerMicros:         perStep(servers),
@@ -65,6 +69,8 @@ func draw(w io.Writer, p cli.Painter, b ResultJSON) {
 	l.Add("errors", errs)
 	l.Add("processor time", processorTime(b))
 	l.Add("load", fmt.Sprintf("%s, %s", loadOf(b), cli.Plural(b.Instances, "instance")))
+	l.Add("protocol", b.Protocol)
+	l.Add("workload", b.Workload)
 	l.Write(w, p)
 }
 

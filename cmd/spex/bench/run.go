@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/spexio/spex/spec"
 )
 
 // system is a cluster under load: Spex or etcd. Its methods are safe for concurrent use.
@@ -14,12 +16,14 @@ type system interface {
 	// begin creates an instance, or a key.
 	begin(ctx context.Context, id string) error
 	// step sends one step in a call of its own.
-	step(ctx context.Context, id string) error
-	// batch sends one call that has a step for each id. It returns how many steps the cluster has
+	step(ctx context.Context, id string, t spec.Transition) error
+	// batch sends one call that has the step tick for each id. It returns how many steps the cluster has
 	// acknowledged, also when others have failed.
 	batch(ctx context.Context, ids []string) (acknowledged int64, err error)
 	// remove deletes what begin has created.
 	remove(ctx context.Context, id string) error
+	// finish deletes what else the run has created.
+	finish(ctx context.Context) error
 }
 
 // run is one measurement.
@@ -35,12 +39,15 @@ type run struct {
 	done, errs atomic.Int64
 	times      histogram
 
-	// mu guards the field first.
+	// mu guards the field first, and ids while orders are added to it.
 	mu    sync.Mutex
 	first error
 }
 
 func newRun(s system, f flags, runID string) *run {
+	if f.workload == workloadOrders {
+		return &run{system: s, flags: f}
+	}
 	r := &run{system: s, flags: f, ids: make([]string, f.instances)}
 	for i := range r.ids {
 		r.ids[i] = fmt.Sprintf("spex-bench-%s-%d", runID, i)
@@ -104,11 +111,15 @@ func (r *run) next(n int) []string {
 
 // sendCalls keeps --concurrency calls in flight, each with one step or with --batch steps.
 func (r *run) sendCalls(ctx context.Context) {
+	send := r.call
+	if r.flags.workload == workloadOrders {
+		send = r.order
+	}
 	var callers sync.WaitGroup
 	for range r.flags.concurrency {
 		callers.Go(func() {
 			for r.goesOn(ctx) {
-				r.call(ctx)
+				send(ctx)
 			}
 		})
 	}
@@ -118,14 +129,28 @@ func (r *run) sendCalls(ctx context.Context) {
 // call sends one call and records how long it took.
 func (r *run) call(ctx context.Context) {
 	ids := r.next(r.flags.batch)
-	started := r.now()
-	var acknowledged int64
-	var err error
-	if r.flags.mode == modeBatch {
-		acknowledged, err = r.system.batch(ctx, ids)
-	} else if err = r.system.step(ctx, ids[0]); err == nil {
-		acknowledged = 1
+	if r.flags.mode != modeBatch {
+		r.timeStep(ctx, func() error { return r.system.step(ctx, ids[0], tick) })
+		return
 	}
+	started := r.now()
+	acknowledged, err := r.system.batch(ctx, ids)
+	r.record(ctx, started, acknowledged, err)
+}
+
+// timeStep records a call with one step, and reports whether it was acknowledged.
+func (r *run) timeStep(ctx context.Context, send func() error) bool {
+	started := r.now()
+	if err := send(); err != nil {
+		r.record(ctx, started, 0, err)
+		return false
+	}
+	r.record(ctx, started, 1, nil)
+	return true
+}
+
+// record counts a call that has just ended.
+func (r *run) record(ctx context.Context, started time.Duration, acknowledged int64, err error) {
 	r.times.add(r.now()-started, acknowledged)
 	r.done.Add(acknowledged)
 	if err != nil && ctx.Err() == nil {

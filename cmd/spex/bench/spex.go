@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
@@ -12,25 +13,21 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// The specification of bench: an instance repeats one step forever.
-const (
-	specName   = "spex-bench"
-	stateName  = "ready"
-	actionName = "tick"
-)
-
 // spex is a cluster of Spex servers.
 type spex struct {
 	*client.Client
+	workload workload
+	// catalogIndex is where the catalog has the specification.
+	catalogIndex uint64
 	// asyncFailed receives the error of each asynchronous call that failed. sendAsync sets it before the
 	// first call.
 	asyncFailed func(error)
 }
 
 // dialSpex connects to a cluster, and applies the specification of bench. The caller closes the client.
-func dialSpex(ctx context.Context, opts client.Options, inFlight int) (*spex, error) {
-	s := &spex{}
-	opts.Async = client.Async{Buffer: inFlight, Workers: inFlight, OnError: func(e *client.Event) {
+func dialSpex(ctx context.Context, opts client.Options, f flags) (*spex, error) {
+	s := &spex{workload: f.workload}
+	opts.Async = client.Async{Buffer: f.concurrency, Workers: f.concurrency, OnError: func(e *client.Event) {
 		if err := ignoreDeviation(e.Err); err != nil {
 			s.asyncFailed(err)
 		}
@@ -46,12 +43,12 @@ func dialSpex(ctx context.Context, opts client.Options, inFlight int) (*spex, er
 }
 
 func (s *spex) begin(ctx context.Context, id string) error {
-	_, err := s.Init(ctx, specName, id)
+	_, err := s.Init(ctx, s.workload.specName(), id, client.WithMeta(s.workload.meta()))
 	return ignoreDeviation(err)
 }
 
-func (s *spex) step(ctx context.Context, id string) error {
-	_, err := s.Transition(ctx, id, actionName, stateName)
+func (s *spex) step(ctx context.Context, id string, t spec.Transition) error {
+	_, err := s.Transition(ctx, id, t.Action, t.To)
 	return ignoreDeviation(err)
 }
 
@@ -61,6 +58,12 @@ func (s *spex) batch(ctx context.Context, ids []string) (acknowledged int64, err
 		steps[i] = newStep(id)
 	}
 	results, err := s.TransitionBatch(ctx, steps)
+	acknowledged, failed := countResults(results)
+	return acknowledged, errors.Join(err, failed)
+}
+
+// countResults returns how many steps of a batch are recorded, and the errors of the others.
+func countResults(results []*spexv1.TransitionResult) (acknowledged int64, err error) {
 	for _, result := range results {
 		if stepErr := ignoreDeviation(client.ResultError(result)); stepErr != nil {
 			err = errors.Join(err, stepErr)
@@ -73,12 +76,28 @@ func (s *spex) batch(ctx context.Context, ids []string) (acknowledged int64, err
 
 func (s *spex) remove(ctx context.Context, id string) error {
 	_, err := s.Delete(ctx, id)
+	if errors.Is(err, client.ErrInstanceNotFound) {
+		return nil // its initialisation has failed
+	}
 	return err
 }
 
-func newStep(id string) *spexv1.TransitionRequest {
-	return &spexv1.TransitionRequest{Id: id, Action: actionName, ToState: stateName}
+// finish deletes the specification, unless another run still has instances of it.
+func (s *spex) finish(ctx context.Context) error {
+	for _, err := range s.List(ctx, client.ListFilter{Spec: s.workload.specName()}) {
+		return err
+	}
+	if _, err := s.DeleteSpecification(ctx, s.workload.specName()); !errors.Is(err, client.ErrSpecificationNotFound) {
+		return err
+	}
+	return nil
 }
+
+func newStep(id string) *spexv1.TransitionRequest {
+	return &spexv1.TransitionRequest{Id: id, Action: tick.Action, ToState: tick.To}
+}
+
+func newRequestID() string { return uuid.Must(uuid.NewV7()).String() }
 
 // ignoreDeviation drops the error of a step that is recorded: bench measures recording, not verdicts.
 func ignoreDeviation(err error) error {
@@ -92,21 +111,16 @@ func ignoreDeviation(err error) error {
 // applySpec applies the specification of bench. It fails if the namespace has another
 // specification of that name.
 func (s *spex) applySpec(ctx context.Context) error {
-	want := &spec.Specification{
-		Name:        specName,
-		Transitions: []spec.Transition{{From: stateName, Action: actionName, To: stateName}},
-		// A short history, so that a long run does not fill the disks with it.
-		HistoryLimit: 100,
-	}
-	want.Normalize()
-	have, _, err := s.GetSpecification(ctx, specName, 0)
+	want := s.workload.specification()
+	have, _, err := s.GetSpecification(ctx, want.Name, 0)
 	switch {
 	case errors.Is(err, client.ErrSpecificationNotFound):
 	case err != nil:
 		return err
 	case !proto.Equal(have, want.Proto()):
-		return fmt.Errorf("the namespace has a different specification called %q: choose another --namespace, or delete that specification", specName)
+		return fmt.Errorf("the namespace has a different specification called %q: choose another --namespace, or delete that specification", want.Name)
 	}
-	_, err = s.ApplySpecification(ctx, want.Proto())
+	applied, err := s.ApplySpecification(ctx, want.Proto())
+	s.catalogIndex = applied.GetCatalogIndex()
 	return err
 }

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/spexio/spex/client"
 )
 
@@ -27,7 +25,7 @@ func (r *run) sendAsync(ctx context.Context, s *spex) {
 			count() // for the display of the progress
 		}
 		started := r.now()
-		if err := s.TransitionAsync(ctx, r.next(1)[0], actionName, stateName); err != nil {
+		if err := s.TransitionAsync(ctx, r.next(1)[0], tick.Action, tick.To); err != nil {
 			// The buffer is full and no server answers: wait until the calls in it have failed.
 			_ = s.Flush(ctx)
 			continue
@@ -81,7 +79,7 @@ func (r *run) sendStream(ctx context.Context, s *spex, window int) error {
 				return
 			}
 			step := newStep(r.next(1)[0])
-			step.RequestId = uuid.Must(uuid.NewV7()).String()
+			step.RequestId = newRequestID()
 			mu.Lock()
 			started[step.RequestId] = r.now()
 			mu.Unlock()

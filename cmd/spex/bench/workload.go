@@ -1,0 +1,85 @@
+package bench
+
+import (
+	"context"
+	"strings"
+
+	"github.com/google/uuid"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// workload is what the instances do.
+type workload string
+
+// The values of --workload.
+const (
+	// workloadLoop has a fixed set of instances, which repeat one step forever.
+	workloadLoop workload = "loop"
+	// workloadOrders begins new instances all the time, and takes each to its end.
+	workloadOrders workload = "orders"
+)
+
+// The names of the specifications of the two workloads.
+const (
+	specName       = "spex-bench"
+	ordersSpecName = "spex-bench-orders"
+)
+
+// tick is the step of workloadLoop.
+var tick = spec.Transition{From: "ready", Action: "tick", To: "ready"}
+
+// orderSteps are the steps of an order after its initialisation.
+var orderSteps = []spec.Transition{
+	{From: "created", Action: "reserve_stock", To: "reserved"},
+	{From: "reserved", Action: "authorise_payment", To: "authorised"},
+	{From: "authorised", Action: "pick_items", To: "picked"},
+	{From: "picked", Action: "pack_parcel", To: "packed"},
+	{From: "packed", Action: "capture_payment", To: "paid"},
+	{From: "paid", Action: "ship_parcel", To: "shipped"},
+	{From: "shipped", Action: "confirm_delivery", To: "delivered"},
+}
+
+// orderNote fills the metadata of an order up to 200 bytes.
+var orderNote = strings.Repeat("x", 130)
+
+func (w workload) specName() string {
+	if w == workloadOrders {
+		return ordersSpecName
+	}
+	return specName
+}
+
+func (w workload) specification() *spec.Specification {
+	// A short history, so that a long run does not fill the disks with it.
+	s := &spec.Specification{Name: w.specName(), Transitions: []spec.Transition{tick}, HistoryLimit: 100}
+	if w == workloadOrders {
+		s.Transitions, s.FirstModel = orderSteps, typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
+	}
+	s.Normalize()
+	return s
+}
+
+// meta returns the metadata of a new instance.
+func (w workload) meta() map[string]string {
+	if w != workloadOrders {
+		return nil
+	}
+	return map[string]string{"customer": uuid.NewString(), "region": "europe", "channel": "web", "note": orderNote}
+}
+
+// order begins a new order and sends its steps one after the other, until one fails or the run ends.
+func (r *run) order(ctx context.Context) {
+	id := uuid.NewString()
+	r.mu.Lock()
+	r.ids = append(r.ids, id)
+	r.mu.Unlock()
+	ok := r.timeStep(ctx, func() error { return r.system.begin(ctx, id) })
+	for _, t := range orderSteps {
+		if !ok || !r.goesOn(ctx) {
+			return
+		}
+		ok = r.timeStep(ctx, func() error { return r.system.step(ctx, id, t) })
+	}
+}

@@ -1,0 +1,74 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	// idle is the name of the measurement without a load.
+	idle = "idle"
+	// summary stands in --rows for the rows of the first table.
+	summary = "summary"
+)
+
+// row is one load.
+type row struct {
+	// name chooses the row on the command line, and title names it in the tables.
+	name, title string
+	// flags are those of 'spex bench' for both systems. Spex also gets spexFlags.
+	flags, spexFlags string
+	// needs is a flag by which to know a 'bench' that can send the load, if older ones cannot.
+	needs string
+	// secure asks for a cluster with TLS and tokens.
+	secure bool
+	// summary is the figure for the first table; nil if the row is not in it.
+	summary *column
+}
+
+func allRows() []row {
+	const (
+		singles = "--concurrency 256 --instances 512"
+		batches = "--concurrency 32 --batch 50 --instances 2000"
+	)
+	return []row{
+		{name: idle},
+		{name: "1", title: "1 client", flags: "--concurrency 1 --instances 64", summary: &p50},
+		{name: "64", title: "64 steps in flight", flags: "--concurrency 64 --instances 512"},
+		{name: "256", title: "256 steps in flight", flags: singles, summary: &rate},
+		{name: "grpc", title: "256 in flight, plain unary gRPC", flags: singles + " --protocol grpc", needs: "--protocol", summary: &serverTime},
+		{name: "http", title: "256 in flight, HTTP", flags: singles + " --protocol http", needs: "--protocol", summary: &serverTime},
+		{name: "tls", title: "256 in flight, TLS and tokens", flags: singles, needs: "--protocol", secure: true},
+		{name: "orders", title: "256 orders in flight", flags: "--concurrency 256 --workload orders", needs: "--workload"},
+		{name: "stream", title: "1,024 in flight, through streams", flags: "--concurrency 1024 --instances 4096", spexFlags: "--mode stream"},
+		{name: "batch", title: "32 calls of 50 steps in flight", flags: batches, summary: &rate},
+		{name: "http-batch", title: "32 calls of 50 steps, HTTP", flags: batches + " --protocol http", needs: "--protocol"},
+	}
+}
+
+func rowNames() (names []string) {
+	for _, r := range allRows() {
+		names = append(names, r.name)
+	}
+	return names
+}
+
+// chooseRows returns the rows with the given names, separated by commas, or all rows for "".
+func chooseRows(names string) ([]row, error) {
+	if names == "" {
+		return allRows(), nil
+	}
+	chosen, known := strings.Split(names, ","), append(rowNames(), summary)
+	for _, name := range chosen {
+		if !slices.Contains(known, name) {
+			return nil, fmt.Errorf("there is no row %q: choose from %s", name, strings.Join(known, ","))
+		}
+	}
+	return slices.DeleteFunc(allRows(), func(r row) bool {
+		inSummary := r.summary != nil && slices.Contains(chosen, summary)
+		return !inSummary && !slices.Contains(chosen, r.name)
+	}), nil
+}
