@@ -5,12 +5,15 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/drillspec"
 	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/server/metrics"
@@ -35,8 +38,15 @@ func (s *Server) listenForMonitors() error {
 	}
 	s.monitor = &monitor{listener: l, registry: prometheus.NewRegistry()}
 	s.monitor.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		metrics.NewCollector(metrics.Node{Version: s.cfg.Version, Status: s.localStatus, Models: s.models, Certificates: s.certificateEnds, Syncs: s.syncs,
-			LastBackup: func() time.Time { return s.Node().LastBackup() }, Workflows: func() workflows.Reading { return s.Node().Workflows() }}))
+		metrics.NewCollector(metrics.Node{
+			Version: s.cfg.Version, Status: s.localStatus, Models: s.models, Certificates: s.certificateEnds, Syncs: s.syncs,
+			LeadersApplied: s.leadersApplied,
+			LastBackup:     func() time.Time { return s.Node().LastBackup() },
+			Workflows:      func() workflows.Reading { return s.Node().Workflows() },
+			Shards:         func() int { return s.Node().ShardCount() },
+			RestorePending: func() bool { return s.Node().CheckLoaded() != nil },
+			Holders:        func() []auth.Holder { return s.Node().Holders() },
+		}))
 	if s.cfg.Metrics == nil {
 		s.cfg.Metrics = s.monitor.registry
 	}
@@ -56,10 +66,26 @@ func (s *Server) localStatus() *peerv1.StatusResponse {
 	return status
 }
 
+// leadersApplied waits only a moment for the leaders: one that hangs must not fail the scrapes of the other nodes.
+func (s *Server) leadersApplied() map[uint32]uint64 {
+	const patience = 500 * time.Millisecond
+	n := s.Node()
+	if n == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	defer cancel()
+	return n.LeadersApplied(ctx)
+}
+
 // models and syncs are called after localStatus has returned a status, so the node and the store are open.
 
-func (s *Server) models() []fsm.ModelStatus { return s.Node().Models() }
-func (s *Server) syncs() prometheus.Metric  { return s.store.SyncNanoseconds() }
+func (s *Server) models() []fsm.ModelStatus {
+	n := s.Node()
+	return slices.DeleteFunc(n.Models(), func(m fsm.ModelStatus) bool { return m.Key.Name == drillspec.Name || n.SpecDeleted(m.Key) })
+}
+
+func (s *Server) syncs() prometheus.Metric { return s.store.SyncNanoseconds() }
 
 // serveMonitors answers monitors until close.
 func (s *Server) serveMonitors() {

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,13 +12,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/internal/memnet"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
 )
 
-// The alerts, the dashboard and the manual name the metrics of a running node.
-func TestMonitoringNamesMetrics(t *testing.T) {
+func startMonitored(t *testing.T) *Server {
+	t.Helper()
 	s, err := Start(Config{
 		Name: "n1", ClusterName: "test", DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", MetricsListen: "127.0.0.1:0",
 		Expect: 1, Shards: 1, Replicas: 1, Timing: shard.Test(), GossipTimings: gossip.TestTimings(),
@@ -25,16 +28,49 @@ func TestMonitoringNamesMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	defer func() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	t.Cleanup(func() {
+		defer cancel()
 		if err := s.Close(ctx); err != nil {
 			t.Error(err)
 		}
-	}()
+	})
 	if err := s.Ready(ctx); err != nil {
 		t.Fatal(err)
 	}
+	return s
+}
+
+func TestDrillsAndDeletedSpecificationsHaveNoMetrics(t *testing.T) {
+	s, ctx := startMonitored(t), t.Context()
+	c, err := client.Dial(ctx, client.Options{Addresses: []string{s.Addr()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for _, name := range []string{"kept", "deleted", "spex-drill"} {
+		if _, err := c.ApplySpecification(ctx, &typesv1.Specification{Name: name, InitialState: "a", Transitions: []*typesv1.Transition{{From: "a", Action: "go", To: "b"}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := c.DeleteSpecification(ctx, "deleted"); err != nil {
+		t.Fatal(err)
+	}
+	w := httptest.NewRecorder()
+	s.monitor.server.Handler.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	for part, want := range map[string]bool{
+		`spex_deviations{namespace="default",specification="kept"}`: true, "\nspex_shards 1\n": true, "\nspex_restore_pending 0\n": true,
+		`"deleted"`: false, `"spex-drill"`: false,
+	} {
+		if strings.Contains(w.Body.String(), part) != want {
+			t.Errorf("the metrics have %q: %t", part, !want)
+		}
+	}
+}
+
+// The alerts, the dashboard and the manual name the metrics of a running node.
+func TestMonitoringNamesMetrics(t *testing.T) {
+	s := startMonitored(t)
 	families, err := s.monitor.registry.Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -43,9 +79,10 @@ func TestMonitoringNamesMetrics(t *testing.T) {
 	for _, f := range families {
 		known[f.GetName()] = true
 	}
-	// These have no value before the first call, step or deviation, or without limits of disk space and memory, TLS, notifications or backups.
+	// These have no value before the first call, step or deviation, or without limits of disk space and memory, TLS, tokens, notifications or backups.
 	for _, late := range []string{"api_requests_total", "api_request_seconds", "deviations", "disk_free_bytes", "disk_total_bytes", "disk_level", "memory_free_bytes", "memory_total_bytes", "memory_level", "clock_offset_seconds",
-		"certificate_expiry_timestamp_seconds", "notifications_delay_seconds", "backup_last_success_timestamp_seconds", "last_step_timestamp_seconds"} {
+		"certificate_expiry_timestamp_seconds", "notifications_delay_seconds", "backup_last_success_timestamp_seconds", "last_step_timestamp_seconds",
+		"token_expiry_timestamp_seconds", "token_lifetime_seconds"} {
 		known["spex_"+late] = true
 	}
 	named := map[string]bool{}

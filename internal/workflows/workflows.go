@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/drillspec"
 )
 
 // maxSpecs bounds the specifications with counts of their own: each one is nine time series on each node.
@@ -24,7 +25,7 @@ type Counts struct {
 }
 
 // Reading has the counts by specification. The zero key is always there. It stands for the steps without an instance,
-// for deleted specifications, and for those beyond the limit. It has no LastStep.
+// and for the specifications beyond the limit. It has no LastStep. Deleted specifications and drills count nowhere.
 type Reading map[tally.Spec]Counts
 
 // Catalog is what a Meter reads of an fsm.Catalog.
@@ -49,8 +50,10 @@ type Replica struct {
 
 // Meter keeps the counts of a node. The zero value is ready, and safe for concurrent use.
 type Meter struct {
-	mu     sync.Mutex // guards totals
+	mu     sync.Mutex // guards totals and beyond
 	totals map[tally.Spec]*fsm.Activity
+	// beyond has the specifications beyond the limit.
+	beyond map[tally.Spec]bool
 }
 
 // Keep takes the last counts of a replica that has closed.
@@ -100,13 +103,19 @@ func (m *Meter) followLocked(specs []*spec) {
 			next[name] = total
 		}
 	}
-	m.totals = next
+	m.totals, m.beyond = next, map[tally.Spec]bool{}
+	for _, s := range specs[min(len(specs), maxSpecs):] {
+		m.beyond[s.Spec] = true
+	}
 }
 
 func (m *Meter) takeLocked(s Shard) {
 	for name, a := range s.TakeActivity() {
 		total := m.totals[name]
 		if total == nil {
+			if name.Name != "" && !m.beyond[name] {
+				continue
+			}
 			total = m.totals[tally.Spec{}]
 		}
 		total.OK += a.OK
@@ -144,14 +153,14 @@ func (s *spec) unlisted(replicas []Replica) (steps uint64) {
 	return steps
 }
 
-// specsOf lists the specifications that are not deleted, the oldest first. So all nodes choose the same ones, and new
-// specifications displace none.
+// specsOf lists the specifications that are neither deleted nor of a drill, the oldest first. So all nodes choose the
+// same ones, and new specifications displace none.
 func specsOf(catalog Catalog) (list []*spec) {
 	var s *spec
 	for _, m := range catalog.Models() { // in the order of their keys
 		if name := (tally.Spec{Namespace: m.Key.Namespace, Name: m.Key.Name}); s == nil || s.Spec != name {
 			s = &spec{Spec: name}
-			if newest, ok := catalog.Spec(s.Namespace, s.Name, 0); ok {
+			if newest, ok := catalog.Spec(s.Namespace, s.Name, 0); ok && s.Name != drillspec.Name {
 				s.first, list = catalog.FirstVersion(newest.Key), append(list, s)
 			}
 		}

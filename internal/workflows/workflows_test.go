@@ -42,13 +42,13 @@ func (shard) LastStep(fsm.SpecKey, []uint64) int64 { return 7 }
 func (shard) Unlisted(fsm.SpecKey) uint64          { return 2 }
 
 func TestNewSpecificationsBeyondTheLimitShareCounts(t *testing.T) {
-	c := catalog{"order": 1, "gone": 0}
+	c := catalog{"order": 1, "gone": 0, "spex-drill": 1}
 	for i := range maxSpecs + 9 {
 		c[fmt.Sprint("a", i)] = int64(2 + i)
 	}
 	var m Meter
 	m.Keep(c, shard{"order"})
-	got := m.Read(c, []Replica{{shard{"order", "gone", fmt.Sprint("a", maxSpecs)}, true}, {shard{}, false}})
+	got := m.Read(c, []Replica{{shard{"order", "gone", "spex-drill", "", fmt.Sprint("a", maxSpecs)}, true}, {shard{}, false}})
 	if len(got) != maxSpecs+1 {
 		t.Errorf("%d counts", len(got))
 	}

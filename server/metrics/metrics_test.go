@@ -4,6 +4,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -139,6 +141,34 @@ func TestWorkflowMetrics(t *testing.T) {
 	}
 	if n := strings.Count(got, "spex_last_step_timestamp_seconds{"); n != 1 {
 		t.Errorf("%d times of a last step, and only one specification has a step", n)
+	}
+}
+
+func TestClusterMetrics(t *testing.T) {
+	n := leadingNode()
+	n.LeadersApplied = func() map[uint32]uint64 { return map[uint32]uint64{2: 3002} }
+	n.Shards, n.RestorePending = func() int { return 6 }, func() bool { return true }
+	n.Holders = func() (list []auth.Holder) {
+		for i := range maxTokens {
+			list = append(list, auth.Holder{ID: strconv.Itoa(i), ExpiresAt: time.Unix(-1e6, 0)})
+		}
+		return append(list, auth.Holder{ID: "never"}, auth.Holder{ID: "soon", CreatedAt: time.Unix(50, 0), ExpiresAt: time.Unix(200, 0)})
+	}
+	r := prometheus.NewPedanticRegistry()
+	r.MustRegister(NewCollector(n))
+	w := httptest.NewRecorder()
+	NewHandler(HandlerOptions{Gatherer: r, Logger: slog.New(slog.DiscardHandler)}).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	got := w.Body.String()
+	for _, want := range []string{
+		`group_lag_entries{group="2"} 3000`, `group_applied_index{group="2"} 2`, `shards 6`, `restore_pending 1`,
+		`token_expiry_timestamp_seconds{token="soon"} 200`, `token_lifetime_seconds{token="soon"} 150`,
+	} {
+		if !strings.Contains(got, "\nspex_"+want+"\n") {
+			t.Errorf("there is no %s", want)
+		}
+	}
+	if n := strings.Count(got, "spex_token_expiry_timestamp_seconds{"); n != maxTokens || strings.Contains(got, `"never"`) {
+		t.Errorf("%d tokens have an expiry, want %d of those that expire", n, maxTokens)
 	}
 }
 

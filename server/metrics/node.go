@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -14,14 +15,14 @@ import (
 	"github.com/spexio/spex/shard/store"
 )
 
-// Node is what the collector reads. Its functions are called for each scrape, concurrently, and must not
-// ask other nodes.
+// Node is what the collector reads. Its functions are called for each scrape, concurrently. Only
+// LeadersApplied may ask other nodes.
 type Node struct {
 	// Version is the version of the program.
 	Version string
 	// Status returns the state of this node, and nil before the node has found its cluster.
 	Status func() *peerv1.StatusResponse
-	// Models returns the models of all specifications.
+	// Models returns the models whose deviations count.
 	Models func() []fsm.ModelStatus
 	// Workflows returns the counts of all specifications. It may be nil.
 	Workflows func() workflows.Reading
@@ -31,6 +32,15 @@ type Node struct {
 	LastBackup func() time.Time
 	// Syncs returns how long syncs of the log took, in nanoseconds, or nil.
 	Syncs func() prometheus.Metric
+	// LeadersApplied returns, by group, the log index that its leader has applied, as far as the leaders say so within a
+	// moment. It is called before Status, and may be nil.
+	LeadersApplied func() map[uint32]uint64
+	// Shards returns how many shards the cluster has. It may be nil.
+	Shards func() int
+	// RestorePending reports whether the cluster refuses programs until a restore has finished. It may be nil.
+	RestorePending func() bool
+	// Holders returns the holders of tokens. It may be nil.
+	Holders func() []auth.Holder
 }
 
 // collector implements prometheus.Collector.
@@ -52,6 +62,7 @@ var (
 	term      = describe("group_term", "Term of the group; each election raises it.", "group")
 	voters    = describe("group_voters", "Replicas with a vote. Only the leader reports them.", "group")
 	lag       = describe("group_lag_entries", "Log entries that are committed and not yet applied on this node.", "group")
+	applied   = describe("group_applied_index", "Log index of the last command that this replica has applied.", "group")
 	halted    = describe("group_halted", "1 if the replica has stopped for good; the log says why.", "group")
 	instances = describe("instances", "Instances of the shard. Only the leader reports them.", "group")
 	awaiting  = describe("steps_awaiting_verdict", "Steps that are stored and not yet judged. Only the leader reports them.", "group")
@@ -81,7 +92,7 @@ var (
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{buildInfo, ready, hasLeader, leading, term, voters, lag, halted, instances, awaiting,
 		diskFree, diskTotal, diskLevel, memFree, memTotal, memLevel, syncs, clock, certificates, lastBackup, notifyWaiting, notifyDelay, notifyDelivered, notifyFailed, notifyDropped, deviations,
-		steps, timeouts, heldSteps, lostSteps, lastStep, unlisted} {
+		steps, timeouts, heldSteps, lostSteps, lastStep, unlisted, applied, shards, restorePending, tokenExpiry, tokenLifetime} {
 		out <- d
 	}
 }
@@ -95,21 +106,24 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	for callers, end := range c.node.Certificates() {
 		gauge(certificates, float64(end.Unix()), callers)
 	}
+	var leaders map[uint32]uint64
+	if c.node.LeadersApplied != nil {
+		leaders = c.node.LeadersApplied() // first, or the time of the calls would count as lag
+	}
 	s := c.node.Status()
 	gauge(ready, one(s != nil))
 	if s == nil {
 		return
 	}
 	c.workflows(out)
-	if at := c.node.LastBackup(); !at.IsZero() {
-		gauge(lastBackup, float64(at.Unix()))
-	}
+	c.cluster(gauge, time.Unix(0, s.GetTimeUnixNano()))
 	for _, g := range s.GetGroups() {
 		group := strconv.FormatUint(uint64(g.GetGroup()), 10)
 		gauge(hasLeader, one(g.GetLeader() != ""), group)
 		gauge(leading, one(g.GetLeading()), group)
 		gauge(term, float64(g.GetTerm()), group)
-		gauge(lag, float64(g.GetCommitIndex()-min(g.GetAppliedIndex(), g.GetCommitIndex())), group)
+		gauge(applied, float64(g.GetAppliedIndex()), group)
+		gauge(lag, float64(max(leaders[g.GetGroup()], g.GetCommitIndex(), g.GetAppliedIndex())-g.GetAppliedIndex()), group)
 		gauge(halted, one(g.GetError() != ""), group)
 		if !g.GetLeading() {
 			continue
