@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster"
+	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/webhook"
 )
 
@@ -16,6 +17,7 @@ func (s *Server) newNotifier() *webhook.Sender {
 		}
 		return time.Now()
 	}
+	cfg.Deleted = func(key fsm.SpecKey) bool { return s.Node().SpecDeleted(key) }
 	return webhook.New(cfg, webhook.Identity{ClusterName: s.cfg.ClusterName, NodeName: s.cfg.Name}, s.log)
 }
 

@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/drillspec"
 	"github.com/spexio/spex/webhook/digest"
 	"github.com/spexio/spex/webhook/format"
 )
@@ -24,6 +27,7 @@ const (
 
 // Config names the receiver, and what it is told. Without a URL nothing is sent.
 type Config struct {
+	// URL is the address of the receiver. With the format of Alertmanager it may have several, separated by commas.
 	URL string
 	// Format is one of format.Names.
 	Format string
@@ -32,12 +36,14 @@ type Config struct {
 	SecretFile string
 	// Every is the time between messages about something that goes on.
 	Every time.Duration
-	// Kinds, Namespaces and Specs select what is told; empty means all.
+	// Kinds, Namespaces and Specs select what is told; empty means all. Drills are told only if Specs names theirs.
 	Kinds, Namespaces, Specs []string
 	// Console is the address of the console, for links; "" means no links.
 	Console string
 	// Now is the clock of the cluster; nil means that of this machine, which may be off.
 	Now func() time.Time
+	// Deleted reports whether a version of a specification was deleted: nothing more is told about it. It may be nil.
+	Deleted func(fsm.SpecKey) bool
 	// Transport sends the requests; nil means the network. For tests.
 	Transport http.RoundTripper
 }
@@ -50,8 +56,10 @@ func (c *Config) Check() error {
 		}
 		return nil
 	}
-	if err := checkURL(c.URL); err != nil {
-		return fmt.Errorf("--notify-url: %w", err)
+	for _, address := range c.addresses() {
+		if err := checkURL(address); err != nil {
+			return fmt.Errorf("--notify-url: %w", err)
+		}
 	}
 	if c.Console != "" {
 		if err := checkURL(c.Console); err != nil {
@@ -84,9 +92,29 @@ func checkURL(address string) error {
 	return nil
 }
 
-// host returns the part of the address that is no secret.
+// nextAddress finds a comma that separates addresses. Other commas may be part of a password or a query.
+var nextAddress = regexp.MustCompile(`\s*,\s*(\w+://)`)
+
+// addresses returns the addresses in URL.
+func (c *Config) addresses() []string {
+	if c.Format != format.Alertmanager {
+		return []string{c.URL}
+	}
+	return strings.Split(nextAddress.ReplaceAllString(c.URL, "\n$1"), "\n")
+}
+
+// host names the receivers for people.
 func (c *Config) host() string {
-	u, err := url.Parse(c.URL)
+	var hosts []string
+	for _, address := range c.addresses() {
+		hosts = append(hosts, hostOf(address))
+	}
+	return strings.Join(hosts, ", ")
+}
+
+// hostOf returns the part of an address that is no secret.
+func hostOf(address string) string {
+	u, err := url.Parse(address)
 	if err != nil {
 		return ""
 	}
@@ -102,4 +130,12 @@ func (c *Config) now() time.Time {
 
 func (c *Config) rules() digest.Rules {
 	return digest.Rules{Every: c.Every, Kinds: c.Kinds, Namespaces: c.Namespaces, Specs: c.Specs}
+}
+
+// mutes reports whether nobody is told about a version of a specification.
+func (c *Config) mutes(namespace, spec string, version uint64) bool {
+	if spec == drillspec.Name && !slices.Contains(c.Specs, spec) {
+		return true
+	}
+	return spec != "" && c.Deleted != nil && c.Deleted(fsm.SpecKey{Namespace: namespace, Name: spec, Version: version})
 }

@@ -85,13 +85,19 @@ func (s *Sender) Status() *typesv1.Notifications {
 	return s.status.message(s.cfg.host())
 }
 
-// Test sends a test message to the receiver. It returns the host of the receiver, "" if there is none.
+// Test sends a test message to the receiver. It returns the host of the receiver, "" if there is none. Of several
+// addresses, each must accept the message.
 func (s *Sender) Test(ctx context.Context, clusterID string) (host string, err error) {
 	if s == nil {
 		return "", nil
 	}
 	f := s.format(clusterID)
-	return s.cfg.host(), s.receiver.post(ctx, f, f.Trial(s.who.NodeName, s.cfg.now()))
+	m := f.Trial(s.who.NodeName, s.cfg.now())
+	body, err := f.Encode(s.cfg.Format, m, m.Time)
+	if err != nil {
+		return s.cfg.host(), err
+	}
+	return s.cfg.host(), joinInLine(s.receiver.postAll(ctx, m.ID, body, requestTimeout))
 }
 
 func (s *Sender) format(clusterID string) *format.Sender {

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,7 @@ type lab struct {
 type attempt struct {
 	n    int // how many came before it
 	id   string
+	host string
 	body string
 	at   time.Duration // since the beginning
 }
@@ -64,7 +66,7 @@ func answered(status int, header ...string) (*http.Response, error) {
 func (l *lab) RoundTrip(req *http.Request) (*http.Response, error) {
 	body, _ := io.ReadAll(req.Body)
 	l.mu.Lock()
-	a := attempt{n: len(l.attempts), id: req.Header.Get("webhook-id"), body: string(body), at: time.Since(zero)}
+	a := attempt{n: len(l.attempts), id: req.Header.Get("webhook-id"), host: req.URL.Host, body: string(body), at: time.Since(zero)}
 	l.attempts = append(l.attempts, a)
 	l.mu.Unlock()
 	resp, err := l.answer(a)
@@ -105,7 +107,7 @@ func (l *lab) made() []attempt {
 func (l *lab) run(name string) *Sender { return l.runWith(name, Config{}) }
 
 func (l *lab) runWith(name string, cfg Config) *Sender {
-	cfg.URL, cfg.Format, cfg.Every, cfg.Transport = "http://receiver.test/secret", format.CloudEvents, time.Hour, l
+	cfg.URL, cfg.Format, cfg.Every, cfg.Transport = cmp.Or(cfg.URL, "http://receiver.test/secret"), cmp.Or(cfg.Format, format.CloudEvents), time.Hour, l
 	s := New(cfg, Identity{"prod", name}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -34,6 +34,9 @@ type session struct {
 	format  *format.Sender
 	digest  *digest.Digest
 	tries   tries
+	alerts  alerts
+	// catalog is closed when specifications may have been deleted.
+	catalog <-chan struct{}
 
 	news   chan *spexv1.WatchResponse
 	ended  chan error // gets the end of the watch
@@ -66,7 +69,10 @@ func (s *Sender) lead(ctx context.Context, c Cluster) error {
 	w := &session{
 		Sender: s, cluster: c, format: s.format(c.ClusterID()), digest: digest.New(s.cfg.rules(), state), tries: newTries(),
 		news: make(chan *spexv1.WatchResponse), ended: make(chan error, 1), posted: make(chan result, 1),
+		alerts: alerts{active: map[alertKey]*activeAlert{}, sent: make(chan error, 1)},
 	}
+	w.trackAlerts(w.digest.State().GetTopics()...)
+	w.forgetMuted()
 	from := w.digest.State().GetCursor()
 	tasks.Go(func() { w.ended <- w.watch(ctx, from) })
 	return w.run(ctx, &tasks)
@@ -95,6 +101,7 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 			}
 		}
 		w.send(ctx, tasks, now)
+		w.resend(ctx, tasks, now)
 		w.status.publish(w.digest.Waiting())
 		timer.Reset(w.pause(now))
 		select {
@@ -102,6 +109,10 @@ func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 			w.take(r)
 		case p := <-w.posted:
 			w.settle(p)
+		case err := <-w.alerts.sent:
+			w.settleResend(err)
+		case <-w.catalog:
+			w.forgetMuted()
 		case err := <-w.ended:
 			return w.watchEnded(ctx, err)
 		case <-timer.C:
@@ -119,13 +130,27 @@ func (w *session) take(r *spexv1.WatchResponse) {
 		w.keepWithin(now, 0) // whatever happens from here on is told, whoever leads
 	}
 	for _, report := range r.GetReports() {
-		w.digest.Take(report, now)
+		if !w.cfg.mutes(report.GetNamespace(), report.GetSpec(), report.GetSpecVersion()) {
+			w.digest.Take(report, now)
+		}
 		w.keepWithin(now, keepEvery) // also if the report does not count: the next leader continues behind it
 	}
 	for _, gap := range r.GetGaps() {
 		w.log.Warn("reports were dropped before notifications counted them: raise report_retention", "shard", gap.GetShard(), "after", gap.GetAfterId(), "through", gap.GetThroughId())
 	}
 	w.digest.Advance(r.GetCursor())
+}
+
+// forgetMuted drops the topics of deleted specifications with their messages, and ends their alerts.
+func (w *session) forgetMuted() {
+	w.catalog = w.cluster.CatalogChanged()
+	now := w.cfg.now()
+	if w.digest.Forget(func(t *statev1.Topic) bool {
+		return w.cfg.mutes(t.GetNamespace(), t.GetSpec(), t.GetSeen().GetSpecVersion())
+	}) {
+		w.keepWithin(now, keepEvery)
+	}
+	w.resolveMuted(now)
 }
 
 // keepWithin has the state written to the catalog after a time at most.
@@ -176,6 +201,7 @@ func (w *session) send(ctx context.Context, tasks *sync.WaitGroup, now time.Time
 		return
 	}
 	w.busy = true
+	w.trackAlerts(t)
 	number, message := t.GetMessage().GetNumber(), w.format.About(t)
 	tasks.Go(func() { w.posted <- result{number, w.receiver.post(ctx, w.format, message)} })
 }

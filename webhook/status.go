@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -16,7 +17,7 @@ type status struct {
 	mu                        sync.Mutex // guards all below
 	sending                   bool
 	success, failure, since   time.Time
-	err                       string
+	err, resendErr            string
 	waiting                   int
 	accepted, failed, dropped uint64
 }
@@ -35,7 +36,7 @@ func (s *status) publish(waiting []*statev1.Topic) {
 func (s *status) resign() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sending, s.waiting, s.since = false, 0, time.Time{}
+	s.sending, s.waiting, s.since, s.resendErr = false, 0, time.Time{}, ""
 }
 
 func (s *status) accept(now time.Time) {
@@ -50,6 +51,20 @@ func (s *status) fail(now time.Time, err error) {
 	defer s.mu.Unlock()
 	s.failure, s.err = now, termtext.Error(err)
 	s.failed++
+}
+
+// resent notes how a resend of all alerts ended. It reports whether this is the first failure in a row.
+func (s *status) resent(now time.Time, err error) (first bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		s.resendErr = ""
+		return false
+	}
+	first = s.resendErr == ""
+	s.failure, s.resendErr = now, termtext.Error(err)
+	s.failed++
+	return first
 }
 
 func (s *status) drop() {
@@ -68,7 +83,7 @@ func (s *status) message(host string) *typesv1.Notifications {
 		return timestamppb.New(t)
 	}
 	return &typesv1.Notifications{
-		Receiver: host, Sending: s.sending, LastSuccess: at(s.success), LastFailure: at(s.failure), LastError: s.err,
+		Receiver: host, Sending: s.sending, LastSuccess: at(s.success), LastFailure: at(s.failure), LastError: cmp.Or(s.err, s.resendErr),
 		Waiting: uint32(s.waiting), WaitingSince: at(s.since), Delivered: s.accepted, FailedAttempts: s.failed, Dropped: s.dropped,
 	}
 }

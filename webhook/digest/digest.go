@@ -150,12 +150,18 @@ func (d *Digest) Take(r *spexv1.Report, now time.Time) bool {
 	if kind == Deviation && d.recent.has(step{t, r.GetNamespace(), r.GetInstance(), r.GetIncarnation(), r.GetSeq()}) {
 		return true
 	}
+	// A joint deviation is about the first step of its transition, which an earlier sender may have counted.
+	h := hash(r.GetNamespace(), r.GetInstance())
+	known := slices.Contains(t.GetInstances(), h)
+	if known && t.GetTransition() != nil && r.GetKind() == typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION {
+		return true
+	}
 	seen.Count++
 	if r.GetOrigin().GetDeviates() {
 		seen.Consequences++
 	}
 	date(t, r)
-	if h := hash(r.GetNamespace(), r.GetInstance()); len(t.GetInstances()) <= MaxInstances && !slices.Contains(t.GetInstances(), h) {
+	if len(t.GetInstances()) <= MaxInstances && !known {
 		t.Instances = append(t.Instances, h)
 		seen.Instances = uint32(len(t.GetInstances()))
 	}
@@ -275,12 +281,8 @@ func (d *Digest) topic(kind string, r *spexv1.Report) *statev1.Topic {
 func (d *Digest) Compose(now time.Time) (composed bool) {
 	every := int64(d.rules.Every)
 	at := now.UnixNano()
-	d.state.Topics = slices.DeleteFunc(d.state.GetTopics(), func(t *statev1.Topic) bool {
-		over := t.GetMessage() == nil && t.GetSeen().GetCount() == t.GetToldCount() && at-t.GetSeen().GetLastTime() >= every
-		if over {
-			delete(d.topics, keyOf(t))
-		}
-		return over
+	d.Forget(func(t *statev1.Topic) bool {
+		return t.GetMessage() == nil && t.GetSeen().GetCount() == t.GetToldCount() && at-t.GetSeen().GetLastTime() >= every
 	})
 	for _, t := range d.state.GetTopics() {
 		t.ToldAt = min(t.GetToldAt(), at) // the clock may have been ahead then
@@ -293,6 +295,19 @@ func (d *Digest) Compose(now time.Time) (composed bool) {
 		composed = true
 	}
 	return composed
+}
+
+// Forget removes the topics that are over, with their messages. It reports whether there were any.
+func (d *Digest) Forget(over func(*statev1.Topic) bool) (forgot bool) {
+	d.state.Topics = slices.DeleteFunc(d.state.GetTopics(), func(t *statev1.Topic) bool {
+		if !over(t) {
+			return false
+		}
+		delete(d.topics, keyOf(t))
+		forgot = true
+		return true
+	})
+	return forgot
 }
 
 // Next returns when Compose has something to do, if no report arrives before; the zero time if never.

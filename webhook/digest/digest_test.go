@@ -298,3 +298,19 @@ func TestLostSteps(t *testing.T) {
 	l.take(r)
 	l.want("two steps of one identifier", "lost ship 0+2 of 1")
 }
+
+// A step has up to three reports, and the sender may change between any two of them.
+func TestNextSenderDoesNotCountAStepAgain(t *testing.T) {
+	rules := Rules{Every: time.Hour}
+	l := newLab(t, rules)
+	l.take(deviation(l.now, "a", "ship"))
+	l.want("the step", "deviation ship 0+1 of 1")
+	for _, kind := range []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION} {
+		l.Digest = New(rules, proto.CloneOf(l.State()))
+		r := deviation(l.now, "a", "ship")
+		r.Kind, r.AlsoDeviation = kind, kind == typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION
+		l.Take(r, l.now)
+	}
+	l.now = l.now.Add(time.Hour)
+	l.want("its other reports")
+}

@@ -5,9 +5,11 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/webhook/digest"
 )
 
@@ -45,6 +47,10 @@ func (s *Sender) Encode(format string, m *Message, now time.Time) (Body, error) 
 	default:
 		return Body{}, fmt.Errorf("there is no format %q: use %s", format, strings.Join(Names(), ", "))
 	}
+	return jsonBody(kind, content)
+}
+
+func jsonBody(kind string, content any) (Body, error) {
 	var data bytes.Buffer
 	out := json.NewEncoder(&data)
 	out.SetEscapeHTML(false) // people read the messages too
@@ -76,23 +82,30 @@ func (s *Sender) event(m *Message) event {
 	return e
 }
 
-// slackText writes a message in the markup of Slack. Names come from programs, so none may become markup that notifies
-// people, or a link.
-func slackText(m *Message) string {
-	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace
-	code := func(text string) string { return "`" + escape(strings.ReplaceAll(text, "`", "'")) + "`" }
-	lines := []string{"*" + escape(strings.ReplaceAll(m.Title, "*", "∗")) + "*", escape(m.Text)}
-	last := ""
-	if m.Link != "" {
-		last = "<" + escape(strings.ReplaceAll(m.Link, "|", "%7C")) + "|Open the console>   "
+// Alert is a topic as Alertmanager should know it.
+type Alert struct {
+	Message *Message
+	// Ends is when the alert is over. A time that has passed resolves it.
+	Ends time.Time
+}
+
+// AlertAbout returns the alert of a topic that has had a message, with the newest numbers.
+func (s *Sender) AlertAbout(t *statev1.Topic) Alert {
+	m := s.about(t, &statev1.NotifyMessage{Time: max(t.GetToldAt(), t.GetSeen().GetLastTime()), Seen: t.GetSeen()})
+	return Alert{Message: m, Ends: m.Time.Add(2 * s.Every)}
+}
+
+// EncodeAlerts writes alerts as one request to Alertmanager. now is the time of the request, and makes its id unique.
+func (s *Sender) EncodeAlerts(alerts []Alert, now time.Time) (id string, body Body, err error) {
+	list := make([]alert, len(alerts))
+	for i, a := range alerts {
+		list[i] = s.alert(a.Message, now)
+		if list[i].EndsAt = a.Ends.UTC(); a.Ends.Before(list[i].StartsAt) {
+			list[i].EndsAt = list[i].StartsAt // the start is by the clock of another node
+		}
 	}
-	if m.Command != "" {
-		last += code(m.Command)
-	}
-	if last != "" {
-		lines = append(lines, last)
-	}
-	return strings.Join(lines, "\n")
+	body, err = jsonBody("application/json", list)
+	return s.id("alerts-" + strconv.FormatInt(now.UnixNano(), 36)), body, err
 }
 
 // alert is an alert of the API v2 of Alertmanager.

@@ -156,3 +156,22 @@ func TestTrial(t *testing.T) {
 		t.Error("an unknown format is accepted")
 	}
 }
+
+// Mattermost finds mentions and links everywhere but in code.
+func TestNamesWithMarkupAreCode(t *testing.T) {
+	for _, name := range []string{"@evil", "` @evil `", "[evil](http://x.test)", "evil.test", "~evil", "_evil_", ":evil:", "a\n@evil", `@evil\`} {
+		var s struct{ Text string }
+		m := sender.About(topic(func(t *statev1.Topic) {
+			t.Namespace, t.Spec, t.Explanation, t.Message.Seen.LastInstance = name, name, "Not "+name+".", name
+			t.Transition.From, t.Transition.Action, t.Transition.To = name, name, name
+		}))
+		encode(t, Slack, m, &s)
+		before, rest, _ := strings.Cut(s.Text, "<")
+		link, after, _ := strings.Cut(rest, ">")
+		for i, part := range strings.Split(before+after, "`") {
+			if i%2 == 0 && strings.Contains(part, "evil") || strings.ContainsAny(link, "@`()") {
+				t.Fatalf("%q is outside of code: %s", name, s.Text)
+			}
+		}
+	}
+}

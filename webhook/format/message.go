@@ -75,11 +75,13 @@ type Transition struct {
 	To     string `json:"to"`
 }
 
-func (t *Transition) String() string {
+func (t *Transition) String() string { return t.write(termtext.Visible) }
+
+func (t *Transition) write(show func(string) string) string {
 	if t.From == "" {
-		return "begin in " + termtext.Visible(t.To)
+		return "begin in " + show(t.To)
 	}
-	return fmt.Sprintf("%s --[%s]-> %s", termtext.Visible(t.From), termtext.Visible(t.Action), termtext.Visible(t.To))
+	return fmt.Sprintf("%s --[%s]-> %s", show(t.From), show(t.Action), show(t.To))
 }
 
 // id returns an id that no other message has, also not of another cluster with the same receiver.
@@ -94,8 +96,9 @@ func (s *Sender) Trial(node string, now time.Time) *Message {
 }
 
 // About returns the message that waits on a topic.
-func (s *Sender) About(t *statev1.Topic) *Message {
-	m := t.GetMessage()
+func (s *Sender) About(t *statev1.Topic) *Message { return s.about(t, t.GetMessage()) }
+
+func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 	seen := m.GetSeen()
 	since, last := time.Unix(0, cmp.Or(seen.GetFirstEventTime(), t.GetFirstTime())).UTC(), time.Unix(0, cmp.Or(seen.GetLastEventTime(), seen.GetLastTime())).UTC()
 	out := &Message{
@@ -111,25 +114,25 @@ func (s *Sender) About(t *statev1.Topic) *Message {
 		out.Transition, out.Explanation = &Transition{tr.GetFrom(), tr.GetAction(), tr.GetTo()}, t.GetExplanation()
 	}
 	out.Link, out.Command = s.link(out), command(out)
-	out.Title, out.Text = title(out), text(out)
+	out.Title, out.Text = title(out, termtext.Visible), text(out, termtext.Visible)
 	return out
 }
 
-// title says in one line what happens.
-func title(m *Message) string {
-	spec := termtext.Visible(m.Spec)
+// title says in one line what happens. show writes what comes from programs.
+func title(m *Message, show func(string) string) string {
+	spec := show(m.Spec)
 	if m.Namespace != "" && m.Namespace != "default" {
-		spec = termtext.Visible(m.Namespace) + "/" + spec
+		spec = show(m.Namespace) + "/" + spec
 	}
 	switch {
 	case m.Kind == digest.Lost && m.Spec == "" && m.Transition == nil:
 		return "More held steps are lost"
 	case m.Kind == digest.Lost && m.Spec == "":
-		return "Lost step without an instance: " + termtext.Visible(m.Transition.Action)
+		return "Lost step without an instance: " + show(m.Transition.Action)
 	case m.Kind == digest.Lost && m.Transition == nil:
 		return spec + ": more held steps are lost"
 	case m.Kind == digest.Lost:
-		return spec + ": lost step " + termtext.Visible(m.Transition.Action)
+		return spec + ": lost step " + show(m.Transition.Action)
 	case m.Spec == "" && m.Kind == digest.Timeout:
 		return "More specifications have instances that time out"
 	case m.Spec == "":
@@ -137,25 +140,25 @@ func title(m *Message) string {
 	case m.Kind == digest.Timeout && m.State == "":
 		return spec + ": instances time out in more states"
 	case m.Kind == digest.Timeout:
-		return spec + ": timeout in " + termtext.Visible(m.State)
+		return spec + ": timeout in " + show(m.State)
 	case m.Kind == digest.NewStep && m.Transition == nil:
 		return spec + ": more new steps, which the specification allows"
 	case m.Kind == digest.NewStep:
-		return spec + ": new step, which the specification allows: " + m.Transition.String()
+		return spec + ": new step, which the specification allows: " + m.Transition.write(show)
 	case m.Transition == nil:
 		return spec + ": more kinds of deviations"
 	case m.Conformance == conformance.Unclear:
-		return spec + ": deviation " + m.Transition.String() + " (unclear)"
+		return spec + ": deviation " + m.Transition.write(show) + " (unclear)"
 	}
-	return spec + ": deviation " + m.Transition.String()
+	return spec + ": deviation " + m.Transition.write(show)
 }
 
 // text has the numbers.
-func text(m *Message) string {
+func text(m *Message, show func(string) string) string {
 	const clock = "2006-01-02 15:04 UTC"
 	var b strings.Builder
 	if m.Count == 1 {
-		fmt.Fprintf(&b, "Once, at %s, by %s.", m.Since.Format(clock), termtext.Visible(m.Instance))
+		fmt.Fprintf(&b, "Once, at %s, by %s.", m.Since.Format(clock), show(m.Instance))
 	} else {
 		instances := "one instance"
 		if m.MoreInstances {
@@ -163,7 +166,7 @@ func text(m *Message) string {
 		} else if m.Instances > 1 {
 			instances = fmt.Sprintf("%d instances", m.Instances)
 		}
-		fmt.Fprintf(&b, "%d times by %s since %s, last by %s.", m.Count, instances, m.Since.Format(clock), termtext.Visible(m.Instance))
+		fmt.Fprintf(&b, "%d times by %s since %s, last by %s.", m.Count, instances, m.Since.Format(clock), show(m.Instance))
 	}
 	if m.NewCount != m.Count {
 		fmt.Fprintf(&b, " New since the last message: %d.", m.NewCount)
@@ -174,7 +177,7 @@ func text(m *Message) string {
 		fmt.Fprintf(&b, " This includes %d later steps that are forbidden as a consequence.", m.Consequences)
 	}
 	if m.Explanation != "" {
-		b.WriteString(" " + termtext.Visible(m.Explanation))
+		b.WriteString(" " + show(m.Explanation))
 	}
 	return b.String()
 }

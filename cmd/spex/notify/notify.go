@@ -18,7 +18,7 @@ import (
 
 // Flags adds the flags of a server about notifications.
 func Flags(f *pflag.FlagSet, c *webhook.Config) {
-	f.StringVar(&c.URL, "notify-url", "", "`address` of a webhook that is notified of deviations, timeouts and lost steps; empty: none")
+	f.StringVar(&c.URL, "notify-url", "", "`address` of a webhook that is notified of deviations, timeouts and lost steps; for Alertmanager also several, comma separated; empty: none")
 	f.StringVar(&c.Format, "notify-format", format.CloudEvents, "`format` of the messages: "+strings.Join(format.Names(), ", "))
 	f.StringVar(&c.SecretFile, "notify-secret-file", "", "`file` with the secrets that sign the messages, one a line in base64; 'openssl rand -base64 32' makes one")
 	f.StringSliceVar(&c.Kinds, "notify-kinds", []string{digest.Deviation, digest.Timeout, digest.Lost}, "`kinds` of messages: "+strings.Join(digest.Kinds(), ", "))
