@@ -214,16 +214,3 @@ func notWhole(st *spexv1.GetStatusResponse) string {
 	}
 	return ""
 }
-
-// Clean deletes the instances of the workload. The specification stays.
-func (w *Workload) Clean(ctx context.Context) error {
-	w.mu.Lock()
-	ids := w.instances
-	w.mu.Unlock()
-	for _, id := range ids {
-		if _, err := w.control.Delete(ctx, id); err != nil {
-			return fmt.Errorf("drill: delete the instances of the workload: %w", err)
-		}
-	}
-	return nil
-}

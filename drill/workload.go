@@ -15,12 +15,13 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/drillspec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // Defaults of Config.
 const (
-	DefaultSpec        = "spex-drill"
+	DefaultSpec        = drillspec.Name
 	DefaultGroups      = 4
 	DefaultClients     = 3
 	DefaultInstanceOps = 40
@@ -43,7 +44,8 @@ type Config struct {
 	Addresses []string
 	// Namespace is the namespace of the instances; empty means "default".
 	Namespace string
-	// Spec is the name of the specification that the workload applies; empty means DefaultSpec.
+	// Spec is the name of the specification that the workload applies; empty means DefaultSpec,
+	// the only one whose deviations cause no alert and no notification.
 	Spec string
 	// Prefix begins the identifiers of all instances. Empty means a prefix built from Spec,
 	// Seed and the time. Two workloads must not share a prefix within the time for which the

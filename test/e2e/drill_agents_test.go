@@ -40,8 +40,11 @@ func TestDrillAgents(t *testing.T) {
 	report.checkHeld(t, drill.Kill, drill.Pause, drill.Isolate)
 	seen.check(t, report.Faults)
 	// The drill found nothing, so it has deleted its instances.
-	if out := s.spex("instance", "list", "--spec", drill.DefaultSpec, "-o", "json"); strings.TrimSpace(out) != "[]" {
+	if out := s.spex("instance", "list", "-o", "json"); strings.TrimSpace(out) != "[]" {
 		t.Errorf("the drill has left %s", out)
+	}
+	if out := s.spex("spec", "list"); strings.Contains(out, drill.DefaultSpec) {
+		t.Errorf("the drill has left its specification:\n%s", out)
 	}
 	// One fault cannot be caused, so the drill is incomplete.
 	if err := os.WriteFile(jammed, nil, 0o600); err != nil {

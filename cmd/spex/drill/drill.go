@@ -110,7 +110,7 @@ undone.`,
 	fl.Uint64Var(&f.seed, "seed", 0, "`number` that decides what the clients do and which nodes are broken; default: a random one")
 	fl.StringVar(&f.html, "html", "", "`file` for a picture of the broken instances, or of some others if none is broken")
 	fl.StringVar(&f.history, "history", "", "`file` for every call and response, as JSON")
-	fl.BoolVar(&f.keep, "keep", false, "do not delete the instances afterwards")
+	fl.BoolVar(&f.keep, "keep", false, "do not delete the instances and the specification afterwards")
 	fl.BoolVar(&f.compare, "compare", true, "compare the states of all replicas at the end, which costs a walk over all of them")
 	cli.DurationVar(fl, &f.patience, "patience", time.Minute, "`time` that the cluster may take to be whole again, after a fault and at the end")
 	fl.BoolVar(&f.failOnDeviation, "fail-on-deviation", false, "exit with status 1 also when one of your instances deviated during a fault")
@@ -193,6 +193,12 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	if err := w.Setup(ctx); err != nil {
 		return err
 	}
+	evidence := false // the instances may show a broken promise
+	defer func() {
+		if !evidence && !f.keep && f.dev == 0 {
+			cleanUp(ctx, a, w, f.patience)
+		}
+	}()
 	var watch *drillWatch
 	if f.dev == 0 { // the cluster of --dev has no other instances
 		if watch, err = watchDeviations(ctx, a, f, addrs, w); err != nil {
@@ -204,6 +210,7 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	if err != nil {
 		return err
 	}
+	evidence = true
 	a.Notef("drill: reading %s", cli.Plural(h.Counts().Instances, "instance"))
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), f.patience)
 	defer cancel()
@@ -212,6 +219,7 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 		return err
 	}
 	verdict := drill.Check(h, final)
+	evidence = !verdict.OK()
 	report := drill.NewReport(h, verdict, faults)
 	if watch != nil {
 		report.Deviations = watch.result(report)
@@ -224,18 +232,24 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	err = errors.Join(
 		a.Emit(drillReport(report), func(w io.Writer, _ cli.Painter) { _ = report.WriteText(w) }),
 		f.writeFiles(h, final, verdict, report), cut)
-	if verdict.OK() && !f.keep && f.dev == 0 {
-		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), f.patience)
-		defer cancel()
-		if err := w.Clean(clean); err != nil {
-			a.Warnf("%v", err)
-		}
-	}
 	no := f.answer(report)
 	if no != nil && err != nil {
 		a.Warnf("%v", err)
 	}
 	return cmp.Or(no, err)
+}
+
+// cleanUp deletes what the drill has created, also after an interrupt.
+func cleanUp(ctx context.Context, a *cli.App, w *drill.Workload, patience time.Duration) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	defer cancel()
+	err := w.Clean(ctx)
+	if err == nil {
+		err = w.Teardown(ctx)
+	}
+	if err != nil {
+		a.Warnf("%v", err)
+	}
 }
 
 // answer returns an error if the drill found violations. With --fail-on-deviation it also returns one
