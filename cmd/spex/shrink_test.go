@@ -62,3 +62,15 @@ func TestClusterShrinkKeepsReplicas(t *testing.T) {
 		t.Errorf("exit status %d: %s%s", code, sh.stdout.String(), sh.stderr.String())
 	}
 }
+
+// Before the first installation there is not even the certificate of the cluster.
+func TestClusterShrinkWithoutACluster(t *testing.T) {
+	sh := newShell(startFake(t))
+	args := []string{"cluster", "shrink", "--to", "3", "--ca", t.TempDir() + "/ca.crt"}
+	if code := sh.run(t, args...); code == cli.ExitOK {
+		t.Errorf("it succeeds without knowing the pods: %s", sh.stdout.String())
+	}
+	if code := sh.run(t, append(args, "--headless-service", "127.0.0.1")...); code != cli.ExitOK || !strings.Contains(sh.stdout.String(), "no more than 3 pods") {
+		t.Errorf("exit status %d: %s%s", code, sh.stdout.String(), sh.stderr.String())
+	}
+}

@@ -19,13 +19,18 @@ func newClusterShrinkCommand(a *cli.App) *cobra.Command {
 	wait := waiter{done: "is forgotten"}
 	var to int
 	var fewer bool
+	var headless string
 	cmd := &cobra.Command{
 		Use:   "shrink --to NUMBER",
 		Short: "Decommission the last nodes of a numbered series, such as a StatefulSet",
 		Long: `Decommission each node whose name ends in -NUMBER or a higher number, so that the nodes
 from -0 on stay. Pods of a StatefulSet have such names, and Kubernetes removes those with the highest
 numbers first: run this before you lower its replicas. If there are no such nodes, the command has
-nothing to do and succeeds.`,
+nothing to do and succeeds.
+
+With --headless-service it also succeeds when the cluster cannot be asked, as long as the
+service has no more than NUMBER pods. So a hook does not block the first installation, or
+the repair of a cluster that is down.`,
 		Example: `  spex cluster shrink --to 3 --wait`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -35,20 +40,29 @@ nothing to do and succeeds.`,
 			if err := wait.check(); err != nil {
 				return err
 			}
-			return a.WithClient(cmd.Context(), func(c *client.Client) error { return shrink(cmd.Context(), a, c, to, fewer, wait) })
+			ctx, asked := cmd.Context(), false
+			err := a.WithClient(ctx, func(c *client.Client) error {
+				s, err := c.Status(ctx, false)
+				if err != nil {
+					return err
+				}
+				asked = true
+				return shrink(ctx, a, c, s, to, fewer, wait)
+			})
+			if service := cmp.Or(headless, a.Env(headlessEnv)); !asked && service != "" {
+				return shrinkUnasked(ctx, a, service, to, err)
+			}
+			return err
 		},
 	}
 	cmd.Flags().IntVar(&to, "to", 0, "`number` of nodes that stay")
 	cmd.Flags().BoolVar(&fewer, "fewer-replicas", false, "go ahead even if the shards then have fewer replicas than they should")
+	cmd.Flags().StringVar(&headless, "headless-service", "", "DNS `name` that has the addresses of all pods, ready or not (env "+headlessEnv+")")
 	wait.flags(cmd, "wait until the nodes hold nothing and are forgotten")
 	return cmd
 }
 
-func shrink(ctx context.Context, a *cli.App, c *client.Client, to int, fewer bool, wait waiter) error {
-	s, err := c.Status(ctx, false)
-	if err != nil {
-		return err
-	}
+func shrink(ctx context.Context, a *cli.App, c *client.Client, s *spexv1.GetStatusResponse, to int, fewer bool, wait waiter) error {
 	leaving, err := numberedFrom(s, to)
 	if err != nil {
 		return err
