@@ -1,5 +1,6 @@
 // Package chart checks the Helm chart: each document that it renders fits its Go type, and the settings are those of
-// the server. It is a module of its own, since the types of Kubernetes are no dependency of Spex. It needs helm.
+// the server. It is a module of its own, since the types of Kubernetes are no dependency of Spex. It needs helm,
+// and promtool for the alerts.
 package chart
 
 import (
@@ -39,8 +40,9 @@ type certificate struct {
 			Algorithm      string `json:"algorithm"`
 			RotationPolicy string `json:"rotationPolicy"`
 		} `json:"privateKey"`
-		Usages   []string `json:"usages"`
-		DNSNames []string `json:"dnsNames"`
+		Usages      []string `json:"usages"`
+		DNSNames    []string `json:"dnsNames"`
+		IPAddresses []string `json:"ipAddresses"`
 	} `json:"spec"`
 }
 
@@ -168,7 +170,7 @@ func TestSettingsExist(t *testing.T) {
 		}
 		set := docs["StatefulSet"][0].(*appsv1.StatefulSet)
 		for _, env := range set.Spec.Template.Spec.Containers[0].Env {
-			if name, ours := strings.CutPrefix(env.Name, "SPEX_"); ours && !known(strings.ToLower(strings.ReplaceAll(name, "_", "-"))) && !slices.Contains([]string{"ADDR", "CA", "TOKEN_FILE"}, name) {
+			if name, ours := strings.CutPrefix(env.Name, "SPEX_"); ours && !known(strings.ToLower(strings.ReplaceAll(name, "_", "-"))) && !slices.Contains([]string{"ADDR", "CA", "SERVER_NAME", "TOKEN_FILE"}, name) {
 				t.Errorf("%s: there is no setting for %s", file, env.Name)
 			}
 		}
@@ -228,6 +230,7 @@ func TestWrongValuesAreRefused(t *testing.T) {
 	for _, value := range []string{
 		"replicas=0", "replicaz=3", "tls.mode=on", "tls.mode=secret", "tls.mode=certManager", "auth.mode=on", "persistence.size=10", "config.listen=0.0.0.0:1", "cluster.name=A b",
 		"backup.schedule=@daily", "backup.target=/etc", "backup.schedule=@daily,backup.target=/backups",
+		"tls.systemCA=true,tls.caSecret=ca",
 	} {
 		if out, err := helm(t, "template", "x", chart, "--set", value); err == nil {
 			t.Errorf("--set %s: the chart renders %d bytes", value, len(out))

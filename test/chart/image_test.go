@@ -81,6 +81,15 @@ func build(t *testing.T, repository, dir, commands string) *registry {
 	if err != nil || config.User == "" || strings.HasPrefix(config.User, "0") {
 		t.Fatalf("the image does not run as a user of its own: %q, %v", config.User, err)
 	}
+	for _, dir := range []string{"/tmp", "/data"} {
+		out, err := exec.Command("chroot", "--userspec="+config.User, r.Root, config.Entrypoint[0], "cert", "gossip", "--out", dir+"/keys").CombinedOutput()
+		if err == nil {
+			err = os.Remove(filepath.Join(r.Root, dir, "keys"))
+		}
+		if err != nil {
+			t.Fatalf("the user of the image cannot write to %s: %v\n%s", dir, err, out)
+		}
+	}
 	return r
 }
 

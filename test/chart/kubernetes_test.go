@@ -17,6 +17,10 @@ import (
 func TestKubernetes(t *testing.T) {
 	k := startKubernetes(t)
 
+	// Argo CD runs the hook before anything else exists.
+	k.must("helm template spex deploy/helm/spex --set image.repository=registry.example/spex -s templates/shrink.yaml | kubectl create -f -")
+	k.must("kubectl wait --for=condition=complete job/spex-shrink --timeout 1m && kubectl delete job,serviceaccount spex-shrink")
+
 	// The first steps of a new user.
 	k.must(lines(k.manual("# Kubernetes"), false))
 	k.must("helm uninstall spex --wait && kubectl delete pvc --all")
@@ -46,12 +50,12 @@ func TestKubernetes(t *testing.T) {
 		}
 	}
 
-	t.Log("3 -> 5 -> 3 -> 4 servers")
+	t.Log("3 -> 5 -> back to 3 -> 4 servers")
 	before, old := k.pods(), k.certificate()
 	k.must(k.manual("### Certificates"))
 	k.upgrade("replicas: 5")
 	k.exec("/spex cluster plan --wait --within 2m") // the new servers have data when they go
-	k.upgrade("replicas: 3")
+	k.must(k.manual("### Rollback"))
 	if out := k.exec("/spex cluster status --wait --within 1m"); strings.Contains(out, "spex-3") {
 		t.Errorf("the cluster still has the fourth server:\n%s", out)
 	}
@@ -72,9 +76,14 @@ func TestKubernetes(t *testing.T) {
 	k.must("helm test spex")
 	drill()
 
+	k.upgrade("replicas: 3")
+	if out := k.exec("/spex cluster status --wait --within 1m"); strings.Contains(out, "spex-3") {
+		t.Errorf("after an upgrade the cluster still has the fourth server:\n%s", out)
+	}
+	k.upgradeWhileDegraded()
+
 	t.Log("the cluster and its data are lost")
 	k.must("helm uninstall spex --wait && kubectl delete pvc -l app.kubernetes.io/instance=spex")
-	k.must("helm install spex deploy/helm/spex --values spex.yaml && kubectl rollout status statefulset/spex --timeout 2m")
 	k.must(k.manual("### Restore"))
 	if out := k.exec("/spex spec list"); !strings.Contains(out, "spex-drill") {
 		t.Errorf("the specification of the drill was not restored:\n%s", out)
@@ -87,6 +96,24 @@ func (k *kubernetes) upgrade(line string) {
 	key, _, _ := strings.Cut(line, ":")
 	k.must(fmt.Sprintf("sed -i '/^%s:/d' spex.yaml && echo '%s' >> spex.yaml", key, line))
 	k.must(k.manual("## Changes"))
+}
+
+// upgradeWhileDegraded tries upgrades while the first server hangs. Only one that restarts other servers is refused.
+func (k *kubernetes) upgradeWhileDegraded() {
+	signal := func(s syscall.Signal) {
+		if err := k.node.Signal("prod", "spex-0", s); err != nil {
+			k.t.Fatal(err)
+		}
+	}
+	signal(syscall.SIGSTOP)
+	defer signal(syscall.SIGCONT)
+	k.must("kubectl wait pod/spex-0 --for=condition=Ready=false --timeout 1m")
+	const upgrade = "helm upgrade spex deploy/helm/spex --values spex.yaml --dry-run=server >/dev/null --set "
+	if out, err := k.sh(upgrade + "image.tag=next"); err == nil || !strings.Contains(out, "while spex-0 is not ready") {
+		k.t.Errorf("a restart while a server is down: %v", err)
+	}
+	k.must(upgrade + "replicas=4")
+	k.must(upgrade + "image.tag=next,restartWhileDegraded=true")
 }
 
 // pods returns the unique ids of the servers' pods.

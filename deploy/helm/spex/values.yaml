@@ -14,7 +14,11 @@ cluster:
   shards: 0 # 0: two for each server, at least 6
   replication: 3 # replicas of each shard; 3 survive the loss of one server
 
+# A new cluster refuses programs until a backup is restored into it. Set it for the replacement of a lost cluster.
+awaitRestore: false
+
 # Any other setting of 'spex server', for example space_low: 15. See docs/configuration.md.
+# They go into a ConfigMap: give a secret one, such as the address of a Slack webhook, with extraEnv.
 config: {}
 
 persistence:
@@ -32,14 +36,25 @@ resources:
 #   certManager  cert-manager makes the certificates
 tls:
   mode: none
-  # The certificate for programs (tls.crt, tls.key, and ca.crt if clients have certificates).
+  # The certificate for programs (tls.crt, tls.key).
   secret: ""
+  # The chart's jobs, and commands in a pod, trust the ca.crt beside that certificate. If there is none, name another
+  # secret with a ca.crt, or trust the public authorities.
+  caSecret: ""
+  systemCA: false
+  # The name that they expect in the certificate, if it lacks the short name of the service.
+  serverName: ""
   # The certificate between servers (tls.crt, tls.key, ca.crt). It must have the name node.CLUSTER.spex, where
   # CLUSTER is cluster.name.
   peerSecret: ""
   # With certManager: who signs. The issuer of peers should sign for nothing else.
   issuer: {kind: Issuer, name: "", group: cert-manager.io}
   peerIssuer: {kind: Issuer, name: "", group: cert-manager.io}
+  # With certManager: the certificate for programs has the names of the services, also in this domain, and these
+  # further ones, for example of a load balancer.
+  clusterDomain: cluster.local
+  extraDnsNames: []
+  extraIPAddresses: []
   # accept, dial or clients, while a running cluster changes to TLS. See docs/security.md.
   upgrade: ""
 
@@ -56,11 +71,15 @@ service:
   type: ClusterIP
   annotations: {}
 
-# Spread the servers over machines (soft or hard) and over zones.
+# Spread the servers over machines (soft or hard) and over zones. Replicas are placed without regard to zones:
+# see docs/kubernetes.md.
 antiAffinity: soft
 zoneSpread: true
 
 podDisruptionBudget: true
+
+# 'helm upgrade' refuses to restart a ready server while another one is not ready. true accepts the outage.
+restartWhileDegraded: false
 
 # Only servers of this cluster reach the ports between servers. 'clients' limits who reaches the others: a list of
 # peers as in a NetworkPolicy; empty: everybody.
@@ -68,7 +87,7 @@ networkPolicy:
   enabled: true
   clients: []
 
-# Before the chart lowers the number of servers, a job moves the replicas off those that go.
+# Before an upgrade or a rollback lowers the number of servers, a job moves the replicas off those that go.
 # 'kubectl scale' does not do that.
 scaleDown:
   decommission: true
@@ -82,9 +101,10 @@ backup:
   keep: 48
   claim: ""
   secret: ""
-  # A secret whose key 'tokens' has a token with the role operator. Empty: the job has the admin tokens, if there are any.
+  # A secret whose key 'tokens' has a token with the role backup. Empty: the job has the admin tokens, if there are any.
   tokenSecret: ""
   iam: false # let the role of the service account give the credentials
+  activeDeadlineSeconds: 7200 # a job that takes longer is ended, so that the next one can begin
 
 # Port 7390 always has metrics. These objects need the Prometheus operator, and Grafana's sidecar.
 metrics:
@@ -92,7 +112,32 @@ metrics:
   rules: false
   dashboard: false
   labels: {} # by which your Prometheus selects monitors and rules
+  # The rules warn after this many hours without a backup. 0: 3, or 48 if backup.schedule is less than hourly.
+  backupMaxAgeHours: 0
 
+# For the pods of the backup, of scaleDown and of 'helm test'.
+jobs:
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 2Gi}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+
+# For all pods and their containers. Each replaces the default as a whole: user and group 65532, no privileges, and a
+# read-only root.
+podSecurityContext: {}
+securityContext: {}
+
+# For the servers, written as in a pod.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}

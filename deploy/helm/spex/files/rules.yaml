@@ -1,8 +1,39 @@
 # Alerts for Spex. Prometheus reads this file as it is: rule_files: [rules.yaml].
 # docs/monitoring.md says what to do about each.
+#
+# The labels cluster, job and namespace of the targets tell clusters apart; one of them is enough. If the targets have a
+# namespace, Prometheus calls that of a specification exported_namespace.
 groups:
   - name: spex
     rules:
+      - alert: SpexClusterDown
+        expr: max by (cluster, job, namespace) (up{job=~".*spex.*"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Spex: no node of the cluster responds"
+      - alert: SpexNoTargets
+        # A cluster had targets within a day and has none now, or there is no cluster at all.
+        expr: |
+          (group by (cluster, job, namespace) (last_over_time(up{job=~".*spex.*"}[1d]))
+              unless group by (cluster, job, namespace) (up{job=~".*spex.*"}))
+            or on () (absent(up{job=~".*spex.*"}) unless on () spex_group_has_leader)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Spex: Prometheus finds no node of the cluster"
+      - alert: SpexClusterNotFormed
+        expr: max by (cluster, job, namespace) (spex_node_in_cluster) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Spex: nodes run, but none has found its cluster"
+      - alert: SpexRestorePending
+        expr: max by (cluster, job, namespace) (spex_restore_pending) == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "Spex: the cluster has refused programs for 15 minutes, and waits for a restore to finish"
       - alert: SpexNodeDown
         expr: up{job=~".*spex.*"} == 0
         for: 10m
@@ -10,18 +41,31 @@ groups:
         annotations:
           summary: "Spex: {{ $labels.instance }} has not responded for 10 minutes"
       - alert: SpexGroupWithoutLeader
-        expr: max by (group) (spex_group_has_leader) == 0
+        expr: max by (cluster, job, namespace, group) (spex_group_has_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Spex: no node knows a leader of group {{ $labels.group }}, so its instances take no steps"
+      - alert: SpexShardsMissing
+        # Nobody reports that a shard has no leader when all its replicas are gone. The 1 is the catalog.
+        expr: |
+          max by (cluster, job, namespace) (spex_shards) + 1
+            - count by (cluster, job, namespace) (group by (cluster, job, namespace, group) (spex_group_has_leader)) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Spex: no replica of {{ $value }} of the shards responds, so their instances take no steps"
       - alert: SpexReplicaHalted
         expr: spex_group_halted == 1
         labels: {severity: critical}
         annotations:
           summary: "Spex: the replica of group {{ $labels.group }} on {{ $labels.instance }} has stopped permanently"
       - alert: SpexReplicaLags
-        expr: spex_group_lag_entries > 5000
+        # Far behind, or behind what another replica had two minutes ago. The second also holds when the leader cannot be asked.
+        expr: |
+          spex_group_lag_entries > 5000
+            or max by (cluster, job, namespace, group) (spex_group_applied_index offset 2m)
+              - on (cluster, job, namespace, group) group_right () spex_group_applied_index > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -39,22 +83,31 @@ groups:
         annotations:
           summary: "Spex: {{ $labels.instance }} is nearly out of memory, and refuses new instances soon"
       - alert: SpexSlowDisk
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(spex_log_sync_seconds_bucket[5m]))) > 0.5
+        expr: histogram_quantile(0.99, sum by (cluster, job, namespace, instance, le) (rate(spex_log_sync_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Spex: one of 100 syncs on {{ $labels.instance }} takes more than {{ $value | humanizeDuration }}"
       - alert: SpexCallsFail
-        # Streams fail whenever their node stops, and clients continue elsewhere: so only calls with one answer count.
+        # Streams fail whenever their node stops, and clients continue elsewhere: so only calls with one response count.
         expr: |
-          sum(rate(spex_api_requests_total{code=~"Internal|Unavailable|DeadlineExceeded", method!~".*(Watch|Stream|Calls)"}[5m]))
-            / sum(rate(spex_api_requests_total{method!~".*(Watch|Stream|Calls)"}[5m])) > 0.01
+          sum by (cluster, job, namespace) (rate(spex_api_requests_total{code=~"Internal|Unavailable|DeadlineExceeded|Unauthenticated", method!~".*(Watch|Stream|Calls)"}[5m]))
+            / sum by (cluster, job, namespace) (rate(spex_api_requests_total{method!~".*(Watch|Stream|Calls)"}[5m])) > 0.01
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Spex: {{ $value | humanizePercentage }} of the calls fail"
+      - alert: SpexCallersRefused
+        # A program whose steps wait for a valid token tries too rarely for SpexCallsFail.
+        expr: sum by (cluster, job, namespace, code) (rate(spex_api_requests_total{code=~"Unauthenticated|PermissionDenied"}[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: calls have been refused with {{ $labels.code }} for 15 minutes"
       - alert: SpexVerdictsWait
-        expr: sum(spex_steps_awaiting_verdict) > 100 and deriv(sum(spex_steps_awaiting_verdict)[15m:1m]) > 0
+        expr: |
+          sum by (cluster, job, namespace) (spex_steps_awaiting_verdict) > 100
+            and deriv(sum by (cluster, job, namespace) (spex_steps_awaiting_verdict)[15m:1m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -66,7 +119,9 @@ groups:
         annotations:
           summary: "Spex: the clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
       - alert: SpexReplicaAway
-        expr: count by (group) (spex_group_has_leader == 1) < max by (group) (spex_group_voters)
+        expr: |
+          count by (cluster, job, namespace, group) (spex_group_has_leader == 1)
+            < max by (cluster, job, namespace, group) (spex_group_voters)
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -76,43 +131,65 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Spex: a certificate of {{ $labels.instance }} for {{ $labels.callers }} ends in {{ $value | humanizeDuration }}"
+      - alert: SpexTokenEnds
+        # In its last week, but at most for a quarter of its life, and for a day afterwards.
+        expr: |
+          max by (cluster, job, namespace, token) (
+            (spex_token_expiry_timestamp_seconds - time() > -86400) < clamp_max(spex_token_lifetime_seconds / 4, 7 * 86400))
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: the token {{ $labels.token }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          command: spex token list
       - alert: SpexNotificationsWait
         expr: spex_notifications_delay_seconds > 900
         labels: {severity: warning}
         annotations:
           summary: "Spex: messages about deviations and timeouts do not reach their receiver from {{ $labels.instance }}"
       - alert: SpexBackupOld
-        # Twice the time between backups, here a day. A cluster without any backup has no such metric.
-        expr: time() - max(spex_backup_last_success_timestamp_seconds) > 2 * 86400
+        # For hourly backups. With fewer, raise the hours here and in SpexNoBackup.
+        expr: time() - max by (cluster, job, namespace) (spex_backup_last_success_timestamp_seconds) > 3 * 3600
         labels: {severity: warning}
         annotations:
           summary: "Spex: the last complete backup is {{ $value | humanizeDuration }} old"
+      - alert: SpexNoBackup
+        # Only leaders report instances: the ten minutes bridge elections and restarts.
+        expr: |
+          sum by (cluster, job, namespace) (max_over_time(spex_instances[10m])) > 0
+            unless on (cluster, job, namespace) spex_backup_last_success_timestamp_seconds
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: the cluster has instances, and has never had a complete backup"
       - alert: SpexDeviations
-        expr: max by (namespace, specification) (spex_deviations) > 0
+        expr: max by (cluster, job, namespace, exported_namespace, specification) (spex_deviations) > 0
         labels: {severity: info}
         annotations:
           summary: "Spex: {{ $labels.specification }} deviates in {{ $value }} ways that nobody has reviewed"
-          command: "spex deviations --namespace {{ $labels.namespace }} --spec {{ $labels.specification }}"
+          command: "spex deviations --namespace {{ or $labels.exported_namespace $labels.namespace }} --spec {{ $labels.specification }}"
       - alert: SpexForbiddenSteps
         # In the last half hour, and also in the day before it. Unlike SpexDeviations, a rejection does not end it.
+        # The last line ends it when the specification is deleted.
         expr: |
-          sum by (namespace, specification) (increase(spex_steps_total{conformance="forbidden"}[30m])) > 0
-            and sum by (namespace, specification) (increase(spex_steps_total{conformance="forbidden"}[1d] offset 30m)) > 0
+          sum by (cluster, job, namespace, exported_namespace, specification) (increase(spex_steps_total{conformance="forbidden"}[30m])) > 0
+            and sum by (cluster, job, namespace, exported_namespace, specification) (increase(spex_steps_total{conformance="forbidden"}[1d] offset 30m)) > 0
+            and on (cluster, job, namespace, exported_namespace, specification) spex_steps_total
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Spex: instances of {{ $labels.specification }} keep taking forbidden steps"
       - alert: SpexStepsLost
-        expr: sum by (namespace, specification) (increase(spex_steps_lost_total[1h])) > 0
+        expr: |
+          sum by (cluster, job, namespace, exported_namespace, specification) (increase(spex_steps_lost_total[1h])) > 0
+            and on (cluster, job, namespace, exported_namespace, specification) spex_steps_lost_total
         labels: {severity: warning}
         annotations:
           summary: "Spex: held steps of {{ $labels.specification }} could not be applied"
       - alert: SpexSpecificationSilent
         # For a day, or for an hour if that hour was busy a day ago. Adapt the times to workflows that rest for longer.
         expr: |
-          time() - max by (namespace, specification) (spex_last_step_timestamp_seconds) > 86400
-            or (time() - max by (namespace, specification) (spex_last_step_timestamp_seconds) > 3600
-              and sum by (namespace, specification) (increase(spex_steps_total[1h] offset 1d)) > 100)
+          time() - max by (cluster, job, namespace, exported_namespace, specification) (spex_last_step_timestamp_seconds) > 86400
+            or (time() - max by (cluster, job, namespace, exported_namespace, specification) (spex_last_step_timestamp_seconds) > 3600
+              and sum by (cluster, job, namespace, exported_namespace, specification) (increase(spex_steps_total[1h] offset 1d)) > 100)
         for: 5m
         labels: {severity: warning}
         annotations:

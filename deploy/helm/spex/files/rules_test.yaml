@@ -1,4 +1,5 @@
 # promtool test rules rules_test.yaml
+# test/chart also runs these cases beside a healthy cluster.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
@@ -23,11 +24,11 @@ tests:
       - {series: 'spex_certificate_expiry_timestamp_seconds{instance="n1", callers="nodes"}', values: "864000x30"}
       - {series: 'spex_certificate_expiry_timestamp_seconds{instance="n2", callers="nodes"}', values: "8640000x30"}
       - {series: 'spex_notifications_delay_seconds{instance="n1"}', values: "0+60x40"}
-      - {series: 'spex_backup_last_success_timestamp_seconds{instance="n1"}', values: "-172000x30"}
+      - {series: 'spex_backup_last_success_timestamp_seconds{instance="n1"}', values: "-10000x30"}
       - {series: 'spex_backup_last_success_timestamp_seconds{instance="n2"}', values: "-259200x30"}
     alert_rule_test:
       - {eval_time: 10m, alertname: SpexBackupOld, exp_alerts: []}
-      - {eval_time: 16m, alertname: SpexBackupOld, exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Spex: the last complete backup is 2d 0h 2m 40s old"}}]}
+      - {eval_time: 16m, alertname: SpexBackupOld, exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Spex: the last complete backup is 3h 2m 40s old"}}]}
       - {eval_time: 16m, alertname: SpexReplicaAway, exp_alerts: [{exp_labels: {severity: warning, group: "1"}, exp_annotations: {summary: "Spex: only 1 replicas of group 1 are there, so it survives fewer failures"}}]}
       - {eval_time: 0m, alertname: SpexCertificateEnds, exp_alerts: [{exp_labels: {severity: warning, instance: n1, callers: nodes}, exp_annotations: {summary: "Spex: a certificate of n1 for nodes ends in 10d 0h 0m 0s"}}]}
       - {eval_time: 4m, alertname: SpexGroupWithoutLeader, exp_alerts: [{exp_labels: {severity: critical, group: "2"}, exp_annotations: {summary: "Spex: no node knows a leader of group 2, so its instances take no steps"}}]}
@@ -75,3 +76,85 @@ tests:
       - {eval_time: 25h30m, alertname: SpexSpecificationSilent, exp_alerts: []}
       - {eval_time: 26h30m, alertname: SpexSpecificationSilent, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: order has had no step for 1h 30m 0s"}}]}
       - {eval_time: 28h, alertname: SpexSpecificationSilent, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: order has had no step for 3h 0m 0s"}}, {exp_labels: {severity: warning, namespace: shop, specification: loan}, exp_annotations: {summary: "Spex: loan has had no step for 1d 1h 0m 0s"}}]}
+  # One node dies, then the other one, and then their pods are gone.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="spex", instance="n1"}', values: "1 0x9 stale"}
+      - {series: 'up{job="spex", instance="n2"}', values: "1x4 0x5 stale"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SpexClusterDown, exp_alerts: []}
+      - {eval_time: 6m, alertname: SpexClusterDown, exp_alerts: [{exp_labels: {severity: critical, job: spex}, exp_annotations: {summary: "Spex: no node of the cluster responds"}}]}
+      - {eval_time: 10m, alertname: SpexNoTargets, exp_alerts: []}
+      - {eval_time: 13m, alertname: SpexNoTargets, exp_alerts: [{exp_labels: {severity: critical, job: spex}, exp_annotations: {summary: "Spex: Prometheus finds no node of the cluster"}}]}
+      - {eval_time: 1h, alertname: SpexNoTargets, exp_alerts: [{exp_labels: {severity: critical, job: spex}, exp_annotations: {summary: "Spex: Prometheus finds no node of the cluster"}}]}
+  # New servers find each other late, and then wait for a restore.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_node_in_cluster{instance="n1"}', values: "0x7 1x30"}
+      - {series: 'spex_node_in_cluster{instance="n2"}', values: "0x38"}
+      - {series: 'spex_restore_pending{instance="n1"}', values: "_x8 1x20 0x5"}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: SpexClusterNotFormed, exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "Spex: nodes run, but none has found its cluster"}}]}
+      - {eval_time: 9m, alertname: SpexClusterNotFormed, exp_alerts: []}
+      - {eval_time: 20m, alertname: SpexRestorePending, exp_alerts: []}
+      - {eval_time: 24m, alertname: SpexRestorePending, exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "Spex: the cluster has refused programs for 15 minutes, and waits for a restore to finish"}}]}
+      - {eval_time: 30m, alertname: SpexRestorePending, exp_alerts: []}
+  # The only replica of shard 2 is lost. Of shard 1, n2 is scraped earlier than n1, n3 is stuck, and n4 is slow.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_shards{instance="n1"}', values: "2x20"}
+      - {series: 'spex_group_has_leader{instance="n1", group="0"}', values: "1x20"}
+      - {series: 'spex_group_has_leader{instance="n1", group="1"}', values: "1x20"}
+      - {series: 'spex_group_has_leader{instance="n2", group="1"}', values: "1x20"}
+      - {series: 'spex_group_has_leader{instance="n5", group="2"}', values: "1x4 stale"}
+      - {series: 'spex_group_applied_index{instance="n1", group="1"}', values: "100+100x20"}
+      - {series: 'spex_group_applied_index{instance="n2", group="1"}', values: "10+100x20"}
+      - {series: 'spex_group_applied_index{instance="n3", group="1"}', values: "100x20"}
+      - {series: 'spex_group_lag_entries{instance="n4", group="1"}', values: "6000x20"}
+      - {series: 'spex_group_halted{instance="n3", group="1"}', values: "0 1x20"}
+      - {series: 'spex_clock_offset_seconds{instance="n1"}', values: "-7x20"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SpexShardsMissing, exp_alerts: []}
+      - {eval_time: 8m, alertname: SpexShardsMissing, exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "Spex: no replica of 1 of the shards responds, so their instances take no steps"}}]}
+      - {eval_time: 4m, alertname: SpexReplicaLags, exp_alerts: []}
+      - {eval_time: 10m, alertname: SpexReplicaLags, exp_alerts: [{exp_labels: {severity: warning, instance: n3, group: "1"}, exp_annotations: {summary: "Spex: the replica of group 1 on n3 is 800 entries behind"}}, {exp_labels: {severity: warning, instance: n4, group: "1"}, exp_annotations: {summary: "Spex: the replica of group 1 on n4 is 6000 entries behind"}}]}
+      - {eval_time: 1m, alertname: SpexReplicaHalted, exp_alerts: [{exp_labels: {severity: critical, instance: n3, group: "1"}, exp_annotations: {summary: "Spex: the replica of group 1 on n3 has stopped permanently"}}]}
+      - {eval_time: 6m, alertname: SpexClockOff, exp_alerts: [{exp_labels: {severity: warning, instance: n1}, exp_annotations: {summary: "Spex: the clock of n1 is off by 7s"}}]}
+  # Tokens expire. One caller keeps trying, another one tries once.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_token_expiry_timestamp_seconds{instance="n1", token="week"}', values: "605400x30"}
+      - {series: 'spex_token_lifetime_seconds{instance="n1", token="week"}', values: "31536000x30"}
+      - {series: 'spex_token_expiry_timestamp_seconds{instance="n1", token="hour"}', values: "1200x30"}
+      - {series: 'spex_token_lifetime_seconds{instance="n1", token="hour"}', values: "3600x30"}
+      - {series: 'spex_token_expiry_timestamp_seconds{instance="n1", token="old"}', values: "-90000x30"}
+      - {series: 'spex_token_lifetime_seconds{instance="n1", token="old"}', values: "31536000x30"}
+      - {series: 'spex_api_requests_total{code="OK", method="/spex.v1.InstanceService/Transition"}', values: "0+9x30"}
+      - {series: 'spex_api_requests_total{code="Unauthenticated", method="/spex.v1.InstanceService/Transition"}', values: "0+1x30"}
+      - {series: 'spex_api_requests_total{code="PermissionDenied", method="/spex.v1.InstanceService/Calls"}', values: "0 1x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SpexTokenEnds, exp_alerts: []}
+      - {eval_time: 6m, alertname: SpexTokenEnds, exp_alerts: [{exp_labels: {severity: warning, token: hour}, exp_annotations: {summary: "Spex: the token hour expires in 14m 0s", command: spex token list}}]}
+      - {eval_time: 25m, alertname: SpexTokenEnds, exp_alerts: [{exp_labels: {severity: warning, token: hour}, exp_annotations: {summary: "Spex: the token hour has expired", command: spex token list}}, {exp_labels: {severity: warning, token: week}, exp_annotations: {summary: "Spex: the token week expires in 6d 23h 45m 0s", command: spex token list}}]}
+      - {eval_time: 20m, alertname: SpexCallsFail, exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Spex: 10% of the calls fail"}}]}
+      - {eval_time: 20m, alertname: SpexCallersRefused, exp_alerts: [{exp_labels: {severity: warning, code: Unauthenticated}, exp_annotations: {summary: "Spex: calls have been refused with Unauthenticated for 15 minutes"}}]}
+  # The first instance begins after half an hour, the leader changes, and the first backup is late.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_instances{instance="n1", group="1"}', values: "0x29 5x60 stale"}
+      - {series: 'spex_instances{instance="n2", group="1"}', values: "_x94 5x140"}
+      - {series: 'spex_backup_last_success_timestamp_seconds{instance="n2"}', values: "_x220 13200x10"}
+    alert_rule_test:
+      - {eval_time: 3h20m, alertname: SpexNoBackup, exp_alerts: []}
+      - {eval_time: 3h35m, alertname: SpexNoBackup, exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Spex: the cluster has instances, and has never had a complete backup"}}]}
+      - {eval_time: 3h45m, alertname: SpexNoBackup, exp_alerts: []}
+  # A specification is deleted.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_steps_total{instance="n1", namespace="shop", specification="order", conformance="forbidden"}', values: "0+1x40 stale"}
+      - {series: 'spex_steps_lost_total{instance="n1", namespace="shop", specification="order"}', values: "0+1x40 stale"}
+    alert_rule_test:
+      - {eval_time: 40m, alertname: SpexForbiddenSteps, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: instances of order keep taking forbidden steps"}}]}
+      - {eval_time: 40m, alertname: SpexStepsLost, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: held steps of order could not be applied"}}]}
+      - {eval_time: 41m, alertname: SpexForbiddenSteps, exp_alerts: []}
+      - {eval_time: 41m, alertname: SpexStepsLost, exp_alerts: []}

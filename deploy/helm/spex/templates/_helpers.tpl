@@ -30,15 +30,29 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- if eq .Values.tls.mode "secret" }}{{ required "tls.peerSecret: name the secret with tls.crt, tls.key and ca.crt" .Values.tls.peerSecret }}{{ else }}{{ include "spex.fullname" . }}-peer-tls{{ end }}
 {{- end }}
 
+{{- /* The secret with the authority that callers trust, if they need one. */ -}}
+{{- define "spex.caSecret" -}}
+{{- if and .Values.tls.systemCA .Values.tls.caSecret }}{{ fail "tls.caSecret and tls.systemCA: use one of them" }}{{ end }}
+{{- if and (include "spex.tls" .) (not .Values.tls.systemCA) }}{{ .Values.tls.caSecret | default (include "spex.tlsSecret" .) }}{{ end }}
+{{- end }}
+
+{{- /* Both services must say the same about the port for gRPC: a mesh would otherwise guess from its name. */ -}}
+{{- define "spex.grpcPort" -}}
+{name: grpc, port: 7300, targetPort: grpc, appProtocol: {{ if include "spex.tls" . }}https{{ else }}kubernetes.io/h2c{{ end }}}
+{{- end }}
+
 {{- /* What a pod needs that calls the cluster: its address and, with TLS and tokens, how to trust and who it is. It has the
-admin tokens, unless the caller adds a tokenSecret to the context. */ -}}
+admin tokens, unless the caller adds a tokenSecret to the context. With optionalSecrets it starts before they exist. */ -}}
 {{- define "spex.tokenSecret" -}}
 {{- .tokenSecret | default .Values.auth.adminTokenSecret }}
 {{- end }}
 {{- define "spex.clientEnv" -}}
 - {name: SPEX_ADDR, value: "{{ include "spex.fullname" . }}:7300"}
 {{- if include "spex.tls" . }}
-- {name: SPEX_CA, value: /etc/spex/tls/ca.crt}
+- {name: SPEX_CA, value: {{ if .Values.tls.systemCA }}system{{ else }}/etc/spex/ca/ca.crt{{ end }}}
+{{- with .Values.tls.serverName }}
+- {name: SPEX_SERVER_NAME, value: {{ quote . }}}
+{{- end }}
 {{- end }}
 {{- if include "spex.tokenSecret" . }}
 - {name: SPEX_TOKEN_FILE, value: /etc/spex/tokens/tokens}
@@ -49,8 +63,8 @@ admin tokens, unless the caller adds a tokenSecret to the context. */ -}}
 {{- end }}
 
 {{- define "spex.clientMounts" -}}
-{{- if include "spex.tls" . }}
-- {name: tls, mountPath: /etc/spex/tls, readOnly: true}
+{{- if include "spex.caSecret" . }}
+- {name: ca, mountPath: /etc/spex/ca, readOnly: true}
 {{- end }}
 {{- if include "spex.tokenSecret" . }}
 - {name: tokens, mountPath: /etc/spex/tokens, readOnly: true}
@@ -58,27 +72,54 @@ admin tokens, unless the caller adds a tokenSecret to the context. */ -}}
 {{- end }}
 
 {{- define "spex.clientVolumes" -}}
-{{- if include "spex.tls" . }}
-- name: tls
-  secret: {secretName: {{ include "spex.tlsSecret" . }}}
+{{- with include "spex.caSecret" . }}
+- name: ca
+  secret: {secretName: {{ . }}{{ if $.optionalSecrets }}, optional: true{{ end }}}
 {{- end }}
 {{- with include "spex.tokenSecret" . }}
 - name: tokens
-  secret: {secretName: {{ . }}}
+  secret: {secretName: {{ . }}{{ if $.optionalSecrets }}, optional: true{{ end }}}
 {{- end }}
 {{- end }}
 
 {{- define "spex.securityContext" -}}
+{{- with .Values.securityContext }}{{ toYaml . }}{{ else -}}
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true
 capabilities: {drop: [ALL]}
 {{- end }}
+{{- end }}
 
 {{- define "spex.podSecurityContext" -}}
+{{- with .Values.podSecurityContext }}{{ toYaml . }}{{ else -}}
 runAsNonRoot: true
 runAsUser: 65532
 runAsGroup: 65532
 fsGroup: 65532
 fsGroupChangePolicy: OnRootMismatch
 seccompProfile: {type: RuntimeDefault}
+{{- end }}
+{{- end }}
+
+{{- /* Refuses an upgrade that would stop a ready server while another one is not ready. Kubernetes restarts pods from the highest
+number down, and with the policy Parallel it looks neither at lower pods nor at the disruption budget. An upgrade that begins with
+the pods that are not ready passes: it may be their repair. The caller adds the sum of the new pod template to the context. */ -}}
+{{- define "spex.checkRestart" -}}
+{{- $name := include "spex.fullname" . }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if and $set (not .Values.restartWhileDegraded) (ne .sum (dig "metadata" "annotations" "spex/pod" "" $set)) }}
+  {{- $down := "" }}
+  {{- range until (int (min $set.spec.replicas .Values.replicas)) }}
+    {{- $pod := printf "%s-%d" $name . }}
+    {{- $ready := false }}
+    {{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace $pod) }}
+      {{- if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end }}
+    {{- end }}
+    {{- if not $ready }}
+      {{- $down = $pod }}
+    {{- else if $down }}
+      {{- fail (printf "this upgrade would restart %s while %s is not ready, so shards could lose their majority: wait for %s or repair it, or accept the outage with --set restartWhileDegraded=true" $pod $down $down) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- end }}

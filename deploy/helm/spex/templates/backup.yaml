@@ -1,10 +1,12 @@
 {{- with .Values.backup }}
 {{- if .schedule }}
-{{- $client := merge (dict "tokenSecret" .tokenSecret) $ }}
 {{- $target := required "backup.target: name a bucket, s3://BUCKET/PREFIX, or a directory below /backups" .target }}
 {{- if and (hasPrefix "/" $target) (not .claim) }}
 {{- fail "backup.claim: name the volume claim for the directory in backup.target" }}
 {{- end }}
+{{- $args := list "backup" "create" $target "--keep" (toString (int .keep)) }}
+{{- if .iam }}{{ $args = append $args "--s3-iam" }}{{ end }}
+{{- $job := dict "name" "backup" "args" $args "tokenSecret" .tokenSecret "envSecret" .secret "claim" .claim }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -18,38 +20,8 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
-      template:
-        metadata:
-          labels: {{- include "spex.selector" $ | replace "name: spex" "name: spex-job" | nindent 12 }}
-        spec:
-          restartPolicy: Never
-          serviceAccountName: {{ include "spex.fullname" $ }}
-          automountServiceAccountToken: false
-          enableServiceLinks: false
-          securityContext: {{- include "spex.podSecurityContext" $ | nindent 12 }}
-          {{- with $.Values.imagePullSecrets }}
-          imagePullSecrets: {{- toYaml . | nindent 12 }}
-          {{- end }}
-          containers:
-            - name: backup
-              image: {{ include "spex.image" $ }}
-              imagePullPolicy: {{ $.Values.image.pullPolicy }}
-              args: [backup, create, {{ $target | quote }}, --keep, {{ .keep | quote }}{{ if .iam }}, --s3-iam{{ end }}]
-              env: {{- include "spex.clientEnv" $client | nindent 16 }}
-              {{- with .secret }}
-              envFrom: [{secretRef: {name: {{ . }}}}]
-              {{- end }}
-              securityContext: {{- include "spex.securityContext" $ | nindent 16 }}
-              volumeMounts:
-                {{- include "spex.clientMounts" $client | nindent 16 }}
-                {{- if .claim }}
-                - {name: backups, mountPath: /backups}
-                {{- end }}
-          volumes:
-            {{- include "spex.clientVolumes" $client | nindent 12 }}
-            {{- with .claim }}
-            - name: backups
-              persistentVolumeClaim: {claimName: {{ . }}}
-            {{- end }}
+      # No further backup begins while one hangs.
+      activeDeadlineSeconds: {{ .activeDeadlineSeconds | default 7200 | int }}
+      template: {{- include "spex.jobTemplate" (merge $job $) | nindent 8 }}
 {{- end }}
 {{- end }}

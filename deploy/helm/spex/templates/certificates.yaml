@@ -15,6 +15,14 @@ spec:
     - {{ $name }}.{{ .Release.Namespace }}
     - {{ $name }}.{{ .Release.Namespace }}.svc
     - "*.{{ $name }}-nodes.{{ .Release.Namespace }}.svc"
+    {{- with .Values.tls.clusterDomain }}
+    - {{ $name }}.{{ $.Release.Namespace }}.svc.{{ . }}
+    - "*.{{ $name }}-nodes.{{ $.Release.Namespace }}.svc.{{ . }}"
+    {{- end }}
+    {{- with .Values.tls.extraDnsNames }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{- with .Values.tls.extraIPAddresses }}
+  ipAddresses: {{- toYaml . | nindent 4 }}
+  {{- end }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate

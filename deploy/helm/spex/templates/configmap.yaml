@@ -22,4 +22,5 @@ data:
     {{- if .Values.gossip.keysSecret }}{{ $_ := set $own "gossip_keys" "/etc/spex/gossip/keys" }}{{ end }}
     {{- if ne .Values.auth.mode "off" }}{{ $_ := set $own "auth" .Values.auth.mode }}{{ end }}
     {{- if .Values.auth.adminTokenSecret }}{{ $_ := set $own "admin_token_file" "/etc/spex/tokens/tokens" }}{{ end }}
+    {{- if .Values.awaitRestore }}{{ $_ := set $own "await_restore" true }}{{ end }}
     {{- merge (deepCopy .Values.config) $own | toYaml | nindent 4 }}

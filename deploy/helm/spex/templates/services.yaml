@@ -11,7 +11,7 @@ spec:
   type: {{ .Values.service.type }}
   selector: {{- include "spex.selector" . | nindent 4 }}
   ports:
-    - {name: grpc, port: 7300, targetPort: grpc, appProtocol: {{ eq .Values.tls.mode "none" | ternary "kubernetes.io/h2c" "https" | quote }}}
+    - {{ include "spex.grpcPort" . }}
     - {name: http, port: 7380, targetPort: http, appProtocol: {{ eq .Values.tls.mode "none" | ternary "http" "https" | quote }}}
 ---
 # The servers find each other by this name, also before they are ready.
@@ -27,8 +27,8 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "spex.selector" . | nindent 4 }}
   ports:
-    - {name: grpc, port: 7300, targetPort: grpc}
-    - {name: metrics, port: 7390, targetPort: metrics}
-    - {name: peer, port: 7500, targetPort: peer}
-    - {name: gossip, port: 7400, targetPort: gossip}
+    - {{ include "spex.grpcPort" . }}
+    - {name: metrics, port: 7390, targetPort: metrics, appProtocol: http}
+    - {name: peer, port: 7500, targetPort: peer, appProtocol: tcp}
+    - {name: gossip, port: 7400, targetPort: gossip, appProtocol: tcp}
     - {name: gossip-udp, port: 7400, targetPort: gossip-udp, protocol: UDP}

@@ -1,37 +1,35 @@
-{{- /* Only an upgrade that lowers the number needs the job: any other one also mends a cluster that does not answer.
-'helm template' and tools that use it cannot see the old number. They always get the job, which ends at once if no server goes. */ -}}
+{{- if .Values.scaleDown.decommission }}
+{{- $name := printf "%s-shrink" (include "spex.fullname" .) }}
+{{- /* A rollback runs the hooks of the revision to which it returns, so each revision has the job. Of the upgrades, only one that
+lowers the number needs it. 'helm template' and tools that use it cannot see the old number, and always run the job. */}}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "spex.fullname" .) }}
-{{- if and .Values.scaleDown.decommission (or (not $set) (gt (int $set.spec.replicas) (int .Values.replicas))) }}
-# Runs before an upgrade of the release, and moves the replicas off the servers that the new number leaves out.
+{{- $hooks := "pre-rollback" }}
+{{- if or (not $set) (gt (int $set.spec.replicas) (int .Values.replicas)) }}{{ $hooks = "pre-upgrade,pre-rollback" }}{{ end }}
+{{- $job := dict "name" "shrink" "serviceAccount" $name "optionalSecrets" true
+  "args" (list "cluster" "shrink" "--to" (toString .Values.replicas) "--wait" "--within" .Values.scaleDown.timeout)
+  "env" (list (dict "name" "SPEX_HEADLESS_SERVICE" "value" (printf "%s-nodes" (include "spex.fullname" .)))) }}
+# Argo CD runs the hook before its first sync too, so the job needs nothing else of the release.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  labels: {{- include "spex.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ $hooks }}
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+automountServiceAccountToken: false
+---
+# Moves the replicas off the servers that the new number leaves out. If no server goes, it passes even without a cluster.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ include "spex.fullname" . }}-shrink
+  name: {{ $name }}
   labels: {{- include "spex.labels" . | nindent 4 }}
   annotations:
-    helm.sh/hook: pre-upgrade
+    helm.sh/hook: {{ $hooks }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 2
-  template:
-    metadata:
-      labels: {{- include "spex.selector" . | replace "name: spex" "name: spex-job" | nindent 8 }}
-    spec:
-      restartPolicy: Never
-      serviceAccountName: {{ include "spex.fullname" . }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      securityContext: {{- include "spex.podSecurityContext" . | nindent 8 }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      containers:
-        - name: shrink
-          image: {{ include "spex.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [cluster, shrink, --to, {{ .Values.replicas | quote }}, --wait, --within, {{ .Values.scaleDown.timeout | quote }}]
-          env: {{- include "spex.clientEnv" . | nindent 12 }}
-          securityContext: {{- include "spex.securityContext" . | nindent 12 }}
-          volumeMounts: {{- include "spex.clientMounts" . | default "[]" | nindent 12 }}
-      volumes: {{- include "spex.clientVolumes" . | default "[]" | nindent 8 }}
+  template: {{- include "spex.jobTemplate" (merge $job .) | nindent 4 }}
 {{- end }}

@@ -1,8 +1,12 @@
+{{- $pod := include "spex.serverPod" . }}
+{{- $sum := fromYaml $pod | toJson | sha256sum | trunc 16 }}
+{{- include "spex.checkRestart" (merge (dict "sum" $sum) .) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "spex.fullname" . }}
   labels: {{- include "spex.labels" . | nindent 4 }}
+  annotations: {spex/pod: {{ quote $sum }}}
 spec:
   serviceName: {{ include "spex.fullname" . }}-nodes
   replicas: {{ .Values.replicas }}
@@ -12,7 +16,17 @@ spec:
   selector:
     matchLabels: {{- include "spex.selector" . | nindent 6 }}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
-  template:
+  template: {{- $pod }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources: {requests: {storage: {{ .Values.persistence.size }}}}
+
+{{- define "spex.serverPod" }}
     metadata:
       labels:
         {{- include "spex.selector" . | nindent 8 }}
@@ -79,14 +93,21 @@ spec:
             {{- range $flag, $port := dict "LISTEN" 7300 "PEER_LISTEN" 7500 "GOSSIP" 7400 "HTTP_LISTEN" 7380 "METRICS_LISTEN" 7390 }}
             - {name: SPEX_{{ $flag }}, value: "0.0.0.0:{{ $port }}"}
             {{- end }}
-            {{- range $flag, $port := dict "ADVERTISE" 7300 "PEER_ADVERTISE" 7500 "GOSSIP_ADVERTISE" 7400 }}
+            {{- range $flag, $port := dict "ADVERTISE" 7300 "PEER_ADVERTISE" 7500 }}
             - {name: SPEX_{{ $flag }}, value: "{{ $host }}:{{ $port }}"}
             {{- end }}
+            # Gossip resolves its address once, when DNS may still have that of the last pod. The brackets are for IPv6.
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: SPEX_GOSSIP_ADVERTISE, value: "[$(POD_IP)]:7400"}
             # Kubernetes stops a pod and takes its address away at the same time. Until everybody knows, the server
             # still takes connections.
             - {name: SPEX_STOP_DELAY, value: 5s}
             # For commands that people run in the pod.
             {{- include "spex.clientEnv" . | nindent 12 }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: grpc, containerPort: 7300}
             - {name: http, containerPort: 7380}
@@ -115,16 +136,20 @@ spec:
             - {name: config, mountPath: /etc/spex/config, readOnly: true}
             {{- include "spex.clientMounts" . | nindent 12 }}
             {{- if include "spex.tls" . }}
+            - {name: tls, mountPath: /etc/spex/tls, readOnly: true}
             - {name: peer-tls, mountPath: /etc/spex/peer-tls, readOnly: true}
             {{- end }}
             {{- if .Values.gossip.keysSecret }}
             - {name: gossip, mountPath: /etc/spex/gossip, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
           configMap: {name: {{ include "spex.fullname" . }}}
         {{- include "spex.clientVolumes" . | nindent 8 }}
         {{- if include "spex.tls" . }}
+        - name: tls
+          secret: {secretName: {{ include "spex.tlsSecret" . }}}
         - name: peer-tls
           secret: {secretName: {{ include "spex.peerSecret" . }}}
         {{- end }}
@@ -132,11 +157,5 @@ spec:
         - name: gossip
           secret: {secretName: {{ . }}}
         {{- end }}
-  volumeClaimTemplates:
-    - metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources: {requests: {storage: {{ .Values.persistence.size }}}}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+{{- end }}

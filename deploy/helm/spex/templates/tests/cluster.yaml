@@ -8,27 +8,13 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: {{ include "spex.fullname" $ }}-test-{{ $name }}
-  labels: {{- include "spex.labels" $ | replace "name: spex" "name: spex-job" | nindent 4 }}
+  labels:
+    {{- include "spex.labels" $ | replace "name: spex" "name: spex-job" | nindent 4 }}
+    {{- with ($.Values.jobs).podLabels }}{{ toYaml . | nindent 4 }}{{ end }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: {{ eq $name "status" | ternary "0" "1" | quote }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec:
-  restartPolicy: Never
-  serviceAccountName: {{ include "spex.fullname" $ }}
-  automountServiceAccountToken: false
-  enableServiceLinks: false
-  securityContext: {{- include "spex.podSecurityContext" $ | nindent 4 }}
-  {{- with $.Values.imagePullSecrets }}
-  imagePullSecrets: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  containers:
-    - name: {{ $name }}
-      image: {{ include "spex.image" $ }}
-      imagePullPolicy: {{ $.Values.image.pullPolicy }}
-      args: {{- toYaml $args | nindent 8 }}
-      env: {{- include "spex.clientEnv" $ | nindent 8 }}
-      securityContext: {{- include "spex.securityContext" $ | nindent 8 }}
-      volumeMounts: {{- include "spex.clientMounts" $ | default "[]" | nindent 8 }}
-  volumes: {{- include "spex.clientVolumes" $ | default "[]" | nindent 4 }}
+    {{- with ($.Values.jobs).podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
+spec: {{- include "spex.jobPod" (merge (dict "name" $name "args" $args) $) | nindent 2 }}
 {{- end }}
