@@ -115,10 +115,12 @@ func Write(header string, list []Of) string {
 			if of.Namespace != defaultNamespace {
 				pair = encode(of.Namespace) + "/" + pair
 			}
-			pair = strings.ReplaceAll(pair, "%", "%25")
 			if value != "" {
 				pair = "&" + pair
 			}
+			// The standard allows a bare "=", but some libraries cut the value there. Others encode "=", "&" and "/"
+			// themselves, and then drop a member that has become too long.
+			pair = encode(pair)
 			if len(member+"="+value+pair) <= room {
 				value += pair
 			}

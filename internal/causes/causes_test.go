@@ -16,13 +16,13 @@ func TestHeader(t *testing.T) {
 		want         string
 	}{
 		{"nothing", "", nil, ""},
-		{"one step", "", []Of{{"default", "order-17", []string{"payment-9"}}}, "spex=order-17=payment-9"},
-		{"beside others", "user=ann;ttl=3 , region=eu", []Of{{"default", "o", []string{"a", "b"}}}, "user=ann;ttl=3,region=eu,spex=o=a&o=b"},
-		{"in place of the old ones", "spex=o=old,user=ann", []Of{{"default", "o", []string{"new"}}}, "user=ann,spex=o=new"},
+		{"one step", "", []Of{{"default", "order-17", []string{"payment-9"}}}, "spex=order-17%3Dpayment-9"},
+		{"beside others", "user=ann;ttl=3 , region=eu", []Of{{"default", "o", []string{"a", "b"}}}, "user=ann;ttl=3,region=eu,spex=o%3Da%26o%3Db"},
+		{"in place of the old ones", "spex=o=old,user=ann", []Of{{"default", "o", []string{"new"}}}, "user=ann,spex=o%3Dnew"},
 		{"nothing any more", "spex=o=old", nil, ""},
-		{"the last first", "", []Of{{"default", "o", []string{"a"}}, {"default", "p", []string{"b"}}}, "spex=p=b&o=a"},
-		{"another namespace", "", []Of{{"shop", "o", []string{"a"}}}, "spex=shop/o=a"},
-		{"signs of our own", "", []Of{{"a/b", "x=y&z", []string{"50% +1, \"é\""}}}, "spex=a%252Fb/x%253Dy%2526z=50%2525%2520%252B1%252C%2520%2522%25C3%25A9%2522"},
+		{"the last first", "", []Of{{"default", "o", []string{"a"}}, {"default", "p", []string{"b"}}}, "spex=p%3Db%26o%3Da"},
+		{"another namespace", "", []Of{{"shop", "o", []string{"a"}}}, "spex=shop%2Fo%3Da"},
+		{"signs of our own", "", []Of{{"a/b", "x=y&z", []string{"50% +1, \"é\""}}}, "spex=a%252Fb%2Fx%253Dy%2526z%3D50%2525%2520%252B1%252C%2520%2522%25C3%25A9%2522"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			got := Write(tt.before, tt.list)

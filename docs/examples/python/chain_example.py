@@ -30,7 +30,7 @@ def report(order, action, request_id, baggage):
 def follow(baggage, order, request_id):
     """Returns the baggage for the messages that a step leads to."""
     others = [m for m in baggage.split(",") if m and m.split("=")[0].strip() != "spex"]
-    member = quote(quote(order, safe="") + "=" + quote(request_id, safe=""), safe="=")
+    member = quote(quote(order, safe="") + "=" + quote(request_id, safe=""), safe="")
     return ",".join(others + ["spex=" + member])
 
 
