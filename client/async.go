@@ -1,10 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
-
-	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // Defaults of the fields of Async.
@@ -19,7 +18,7 @@ const (
 )
 
 // ErrFull is returned by InitAsync and TransitionAsync when there is no room for the call. Without
-// Async.Dir, the buffer is full, and either no server answers or Async.FailWhenFull is set. With
+// Async.Dir, the buffer is full, and either no server takes calls or Async.FailWhenFull is set. With
 // Async.Dir, its files have reached Async.MaxDirBytes. The call was not queued.
 var ErrFull = errors.New("client: the buffer of asynchronous calls is full")
 
@@ -51,19 +50,25 @@ type Async struct {
 	// yet is lost when the program is killed, and one that is not synced yet may be lost when
 	// the machine goes down. After the next start the client sends the stored calls before any
 	// new call of their instances, and the Handler learns of their failures and deviations.
-	// Only a server's answer ends a call: the call fails when a server refuses it, not when no
-	// server answers. After a crash the Handler may receive a step again.
+	// After a crash the Handler may receive a step again.
+	//
+	// The directory also keeps the calls that a server refused for good (see ReadRefused), and the id of its
+	// cluster. Calls wait while another cluster is at the addresses, until a backup is restored into it
+	// or Client.AcceptCluster is called.
 	Dir string
-	// MaxDirBytes is the maximum size of all files in Dir together. It must be at least
+	// MaxDirBytes is the maximum size of the waiting calls in Dir. It must be at least
 	// MinDirBytes; 0 means DefaultMaxDirBytes. When the files reach it, calls return ErrFull.
 	// Waiting calls take about three times as much memory as disk space.
 	MaxDirBytes int64
+	// MaxRefusedBytes is the maximum size of the file of refused calls in Dir; 0 means as much as MaxDirBytes. When
+	// the file is full, its oldest quarter is dropped, counted and logged.
+	MaxRefusedBytes int64
 }
 
 // withDefaults returns a copy with every default filled in.
 func (a Async) withDefaults() (Async, error) {
-	if a.Buffer < 0 || a.Workers < 0 {
-		return a, errors.New("client: Async.Buffer or Async.Workers is negative")
+	if a.Buffer < 0 || a.Workers < 0 || a.MaxRefusedBytes < 0 {
+		return a, errors.New("client: Async.Buffer, Async.Workers or Async.MaxRefusedBytes is negative")
 	}
 	if a.Buffer == 0 {
 		a.Buffer = DefaultAsyncBuffer
@@ -76,6 +81,7 @@ func (a Async) withDefaults() (Async, error) {
 	if a.MaxDirBytes == 0 {
 		a.MaxDirBytes = DefaultMaxDirBytes
 	}
+	a.MaxRefusedBytes = cmp.Or(a.MaxRefusedBytes, a.MaxDirBytes)
 	return a, nil
 }
 
@@ -86,7 +92,7 @@ type AsyncStats struct {
 	// Full counts the calls that returned ErrFull.
 	Full uint64
 	// Stored counts the calls that the cluster stored, deviations included. Failed counts the calls
-	// that the cluster refused, and those that the client gave up or did not send, for example
+	// that the cluster refused, and those that the client did not send, for example
 	// because an earlier call failed. The Handler may have overridden their errors.
 	Stored, Failed uint64
 	// Waiting is how many calls wait for an answer, including calls from before a restart.
@@ -95,6 +101,9 @@ type AsyncStats struct {
 	// files.
 	OnDisk   int
 	DirBytes int64
+	// WaitingFor is the last error that made a call wait, such as an expired token. It is empty once all such calls
+	// have ended.
+	WaitingFor string
 }
 
 // AsyncStats returns the counters of InitAsync and TransitionAsync.
@@ -108,63 +117,32 @@ func (c *Client) AsyncStats() AsyncStats { return c.async.stats() }
 // failure. Options.Handler and Options.Async.OnError receive every call that failed, including
 // those that were not sent.
 //
+// A call fails only if it is wrong itself, or names something that does not exist. It waits, for however long, during an
+// outage and for what an operator can mend: a token, a certificate, a lack of room, a cluster that is not restored yet.
+//
 // When Async.Buffer calls already wait for an answer, InitAsync waits for room until ctx ends. But
-// when the buffer is full and no server answers, InitAsync returns ErrFull at once. The client then
+// when the buffer is full and no server takes calls, InitAsync returns ErrFull at once. The client then
 // also passes the refused call to the Handler, in the background. A Handler that is slower than the
 // program misses some refused calls, but AsyncStats counts them all. A program that must not lose
-// steps in an outage sets Async.Dir. ctx limits only the wait for room: the call itself has the
-// deadline Options.Timeout.
+// steps in an outage sets Async.Dir. ctx limits only the wait for room.
 //
 // The event time of the step is the time of this call, unless WithEventTime is given, so that a
 // step that is sent late states when it happened.
 func (c *Client) InitAsync(ctx context.Context, spec, id string, opts ...InitOption) error {
 	ic := c.requests().stamped().init(spec, id, opts)
-	c.versions.pin(spec, &ic.req.SpecVersion, &ic.pinned)
-	return c.async.add(ctx, &asyncCall{init: &ic})
+	c.versions.pin(spec, &ic.init.SpecVersion, &ic.pinned)
+	return c.async.add(ctx, ic)
 }
 
 // TransitionAsync queues a Transition and returns without waiting for the answer; see InitAsync.
 func (c *Client) TransitionAsync(ctx context.Context, id, action, state string, opts ...StepOption) error {
 	sc := c.requests().stamped().step(id, action, state, opts)
-	return c.async.add(ctx, &asyncCall{step: &sc})
+	return c.async.add(ctx, sc)
 }
 
 // Flush waits until every asynchronous call that was queued before Flush has its answer. It does
 // not wait for calls that are queued later. It does not return the errors of the calls: the Handler
-// and Async.OnError receive them.
+// and Async.OnError receive them. If ctx ends first, the error says what the calls wait for. Without
+// Async.Dir and without a deadline in ctx, Flush gives up when calls have to wait and none has ended for
+// Options.Timeout. They stay queued.
 func (c *Client) Flush(ctx context.Context) error { return c.async.flush(ctx) }
-
-// asyncCall is one call of InitAsync or TransitionAsync.
-type asyncCall struct {
-	// seq numbers the calls of the queue in the order in which they were queued.
-	seq uint64
-	// Exactly one of init, step and entry is set. entry has the encoded call, for a queue with a
-	// directory.
-	init  *initCall
-	step  *stepCall
-	entry *spoolEntry
-}
-
-func (c *asyncCall) key() instanceKey {
-	if c.init != nil {
-		return keyOf(c.init.req)
-	}
-	return keyOf(c.step.req)
-}
-
-// chain adds the call to the chain of ctx, so that later steps follow from it.
-func (c *asyncCall) chain(ctx context.Context) {
-	if c.init != nil {
-		c.init.chain(ctx)
-	} else {
-		c.step.chain(ctx)
-	}
-}
-
-// event returns the Event that describes the call to a Handler.
-func (c *asyncCall) event(resp *spexv1.StepResponse) Event {
-	if c.init != nil {
-		return c.init.event(resp)
-	}
-	return c.step.event(resp)
-}

@@ -7,15 +7,14 @@ import (
 	"log/slog"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// open queues the unanswered calls from Async.Dir, if the new queue has a directory.
-func (q *asyncQueue) open(logger *slog.Logger) error {
+// open queues the unanswered calls from Async.Dir, if the new queue has a directory. Before it sends any, it tells
+// loaded whether some continue what a cluster has stored.
+func (q *asyncQueue) open(logger *slog.Logger, loaded func(continues bool)) error {
 	if q.opts.Dir == "" {
 		return nil
 	}
@@ -26,15 +25,24 @@ func (q *asyncQueue) open(logger *slog.Logger) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.spool = s
+	q.refused = &refusedFile{dir: q.opts.Dir, max: q.opts.MaxRefusedBytes, logger: q.alarm, turn: make(chan struct{}, 1)}
+	var first []*asyncChain
+	continues := false
 	for _, e := range entries {
-		call := &asyncCall{entry: e}
-		whole, err := call.whole()
+		sc, err := decodeCall(e.data)
 		if err != nil {
 			logger.Error("the client cannot read a stored asynchronous call and skips it", "dir", q.opts.Dir, "error", err)
 			s.done(e)
 			continue
 		}
-		q.putLocked(whole.key(), call)
+		continues = continues || sc.pinned || sc.step != nil && q.chains[sc.key()] == nil
+		if chain := q.putLocked(sc.key(), &asyncCall{entry: e}); chain != nil {
+			first = append(first, chain)
+		}
+	}
+	loaded(continues)
+	for _, chain := range first {
+		go q.work(chain, true)
 	}
 	return nil
 }
@@ -49,77 +57,64 @@ const (
 
 // encode returns the stored form of a call: its kind, its wait for a verdict (0 for none, else
 // the limit in nanoseconds plus 1), and the request.
-func (c *asyncCall) encode() ([]byte, error) {
-	var req proto.Message
-	var wait verdictWait
-	b := make([]byte, 0, 160)
-	if c.init != nil {
-		kind := byte(storedInit)
-		if c.init.pinned {
-			kind = storedPinned
-		}
-		b, req, wait = append(b, kind), c.init.req, c.init.wait
-		// MinCatalogIndex is not stored: the client that sends the call later sets its own index, and
-		// may use another cluster.
-		c.init.req.MinCatalogIndex = 0
-	} else {
-		b, req, wait = append(b, storedStep), c.step.req, c.step.wait
+func (c stepCall) encode() ([]byte, error) {
+	b := append(make([]byte, 0, 160), storedStep)
+	if c.pinned {
+		b[0] = storedPinned
+	} else if c.init != nil {
+		b[0] = storedInit
 	}
 	n := uint64(0)
-	if wait.on {
-		n = uint64(max(0, wait.max)) + 1
+	if c.wait.on {
+		n = uint64(max(0, c.wait.max)) + 1
 	}
-	b, err := proto.MarshalOptions{}.MarshalAppend(binary.AppendUvarint(b, n), req)
+	b, err := proto.MarshalOptions{}.MarshalAppend(binary.AppendUvarint(b, n), c.request())
 	if err != nil {
-		return nil, &Error{Reason: typesv1.Reason_REASON_INVALID_ARGUMENT, Code: codes.InvalidArgument, NotApplied: true, Message: fmt.Sprintf("the request cannot be sent: %v", err)}
+		return nil, unsendable(err)
 	}
 	return b, nil
 }
 
 // decodeCall is the inverse of encode.
-func decodeCall(b []byte) (*asyncCall, error) {
+func decodeCall(b []byte) (c stepCall, err error) {
 	if len(b) < 2 {
-		return nil, errors.New("client: a stored call is damaged: it is too short")
+		return c, errors.New("client: a stored call is damaged: it is too short")
 	}
 	n, size := binary.Uvarint(b[1:])
 	if size <= 0 {
-		return nil, errors.New("client: a stored call is damaged: its setting for WithVerdictWait cannot be read")
+		return c, errors.New("client: a stored call is damaged: its setting for WithVerdictWait cannot be read")
 	}
-	wait := verdictWait{on: n > 0}
 	if n > 0 {
-		wait.max = time.Duration(n - 1)
+		c.wait = verdictWait{true, time.Duration(n - 1)}
 	}
-	body := b[1+size:]
 	switch b[0] {
 	case storedInit, storedPinned:
-		req := &spexv1.InitInstanceRequest{}
-		return &asyncCall{init: &initCall{req: req, wait: wait, pinned: b[0] == storedPinned}}, proto.Unmarshal(body, req)
+		c.init, c.pinned = &spexv1.InitInstanceRequest{}, b[0] == storedPinned
 	case storedStep:
-		req := &spexv1.TransitionRequest{}
-		return &asyncCall{step: &stepCall{req: req, wait: wait}}, proto.Unmarshal(body, req)
+		c.step = &spexv1.TransitionRequest{}
+	default:
+		return c, fmt.Errorf("client: a stored call is of the unknown kind %q", b[0])
 	}
-	return nil, fmt.Errorf("client: a stored call is of the unknown kind %q", b[0])
+	return c, proto.Unmarshal(b[1+size:], c.request())
 }
 
 // whole returns the call with its request. If the call is stored in a directory, whole decodes it.
-func (c *asyncCall) whole() (*asyncCall, error) {
+func (c *asyncCall) whole() stepCall {
 	if c.entry == nil {
-		return c, nil
+		return *c.call
 	}
-	return decodeCall(c.entry.data)
+	sc, _ := decodeCall(c.entry.data) // add has encoded the call, or open has decoded it
+	return sc
 }
 
-// needsRetry reports whether a call in a directory must be sent again after err. Only a server's
-// final answer ends such a call. A lack of disk space or memory is not final: the cluster will
-// have room again.
-func needsRetry(err error) bool {
-	var e *Error
-	if errors.Is(err, ErrClosed) || !errors.As(err, &e) {
-		return err != nil && !isDeviation(err)
+// keepRefused puts a call into the file of refused steps, if the queue has a directory.
+func (q *asyncQueue) keepRefused(chain *asyncChain, why *Error) error {
+	if q.refused == nil {
+		return nil
 	}
-	switch e.Reason {
-	case typesv1.Reason_REASON_UNSPECIFIED, typesv1.Reason_REASON_DISK_SPACE, typesv1.Reason_REASON_MEMORY:
-		return true
+	line := refusedLine{Time: time.Now().UTC(), ID: chain.key.id, Reason: why.Reason.String(), Message: why.Message, Call: chain.first.entry.data}
+	if err := q.refused.add(line); err != nil {
+		return fmt.Errorf("client: a refused step cannot be written to its file: %w", err)
 	}
-	return e.Temporary()
+	return nil
 }

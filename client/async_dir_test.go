@@ -20,24 +20,20 @@ func TestStoredCall(t *testing.T) {
 	ic := r.init("order", "o1", []InitOption{WithMeta(map[string]string{"customer": "42"}), WithVerdictWait(0)})
 	ic.pinned = true
 	sc := r.step("o1", "pay", "paid", []StepOption{WithExpectedSeq(2), WithVerdictWait(time.Second), WithEventTime(time.Unix(1, 2))})
-	for _, c := range []*asyncCall{{init: &ic}, {step: &sc}} {
+	for _, c := range []stepCall{ic, sc} {
 		b, err := c.encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := (&asyncCall{entry: &spoolEntry{data: b}}).whole()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got.key() != (instanceKey{"shop", "o1"}) {
-			t.Errorf("of %v", got.key())
-		}
-		if c.init != nil && (!proto.Equal(got.init.req, ic.req) || got.init.wait != ic.wait || !got.init.pinned || got.init.req.MinCatalogIndex != 0 || ic.req.EventTime == nil) ||
-			c.step != nil && (!proto.Equal(got.step.req, sc.req) || got.step.wait != sc.wait || !sc.req.EventTime.AsTime().Equal(time.Unix(1, 2))) {
+		got := (&asyncCall{entry: &spoolEntry{data: b}}).whole()
+		if got.key() != (instanceKey{"shop", "o1"}) || !proto.Equal(got.request(), c.request()) || got.wait != c.wait || got.pinned != c.pinned {
 			t.Errorf("stored %+v, got %+v", c, got)
 		}
 	}
-	bad := asyncCall{step: &stepCall{req: &spexv1.TransitionRequest{Id: "\xff"}}}
+	if ic.init.MinCatalogIndex != 0 || ic.init.EventTime == nil || !sc.step.EventTime.AsTime().Equal(time.Unix(1, 2)) {
+		t.Errorf("stored %v and %v", ic.init, sc.step)
+	}
+	bad := stepCall{step: &spexv1.TransitionRequest{Id: "\xff"}}
 	if _, err := bad.encode(); !errors.Is(err, ErrInvalidArgument) {
 		t.Errorf("a call that cannot be encoded: %v", err)
 	}
@@ -55,7 +51,7 @@ func TestStampedRequests(t *testing.T) {
 		{"with a request id of the caller's", r.stamped(), []StepOption{WithRequestID("mine")}, true},
 		{"synchronous", r, nil, false},
 	} {
-		if got := tt.r.step("o1", "pay", "paid", tt.opts).req.EventTime != nil; got != tt.want {
+		if got := tt.r.step("o1", "pay", "paid", tt.opts).step.EventTime != nil; got != tt.want {
 			t.Errorf("%s: has an event time: %v", tt.name, got)
 		}
 	}
@@ -96,7 +92,7 @@ func TestAsyncDirFull(t *testing.T) {
 		full := 0
 		for range 20 {
 			c := r.call("x1", nil)
-			c.step.req.ToState = big
+			c.step.ToState = big
 			if err := r.add(t.Context(), c); err == ErrFull {
 				full++
 			} else if err != nil {
@@ -197,9 +193,9 @@ func TestAsyncDirNoLeader(t *testing.T) {
 // FuzzStoredCall checks that decodeCall accepts or refuses any bytes, and that an accepted call
 // survives being stored again.
 func FuzzStoredCall(f *testing.F) {
-	for _, c := range []*asyncCall{
-		{init: &initCall{req: &spexv1.InitInstanceRequest{Id: "o1", Spec: "order"}}},
-		{step: &stepCall{req: &spexv1.TransitionRequest{Id: "o1", Action: "pay"}, wait: verdictWait{on: true, max: 5}}},
+	for _, c := range []stepCall{
+		{init: &spexv1.InitInstanceRequest{Id: "o1", Spec: "order"}},
+		{step: &spexv1.TransitionRequest{Id: "o1", Action: "pay"}, wait: verdictWait{on: true, max: 5}},
 	} {
 		b, err := c.encode()
 		if err != nil {

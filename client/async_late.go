@@ -19,6 +19,18 @@ const (
 	lateSkew = time.Hour
 )
 
+// sendLate sends a call that has waited for so long that the cluster no longer knows its request id.
+func sendLate(ctx context.Context, b asyncBackend, sc stepCall, after uint64, unknown error) (*spexv1.StepResponse, error) {
+	if sc.init != nil {
+		return lateInit(ctx, b, sc, unknown)
+	}
+	return lateStep(ctx, b, sc, after, unknown)
+}
+
+func namespaceOf(req stepRequest) ReadOption {
+	return func(r *readCall) { r.namespace = keyOf(req).namespace }
+}
+
 // lateStep sends a step again that the cluster may have stored before. The cluster no longer
 // remembers the request id of the step, and has therefore refused the step; the parameter unknown
 // is the error of this refusal. lateStep looks for the step in the history of the instance, by the
@@ -30,19 +42,19 @@ const (
 // step, or 0.
 func lateStep(ctx context.Context, b asyncBackend, sc stepCall, after uint64, unknown error) (*spexv1.StepResponse, error) {
 	for {
-		req := proto.CloneOf(sc.req)
-		req.RequestId = uuid.NewSHA1(uuid.Nil, []byte(sc.req.RequestId)).String()
+		req := proto.CloneOf(sc.step)
+		req.RequestId = uuid.NewSHA1(uuid.Nil, []byte(sc.step.RequestId)).String()
 		if req.ExpectedSeq != 0 {
-			return b.sendStep(ctx, stepCall{req: req, wait: sc.wait})
+			return b.sendStep(ctx, stepCall{step: req, wait: sc.wait})
 		}
 		if req.EventTime == nil {
 			return nil, unknown
 		}
-		in, err := b.Get(ctx, req.Id)
+		in, err := b.Get(ctx, req.Id, namespaceOf(req))
 		if err != nil {
 			return nil, err
 		}
-		seq, found, err := findStep(ctx, b, req, calledAt(sc.req), in.GetInstance().GetSeq(), after)
+		seq, found, err := findStep(ctx, b, req, calledAt(sc.step), in.GetInstance().GetSeq(), after)
 		if err != nil {
 			return nil, err
 		}
@@ -51,7 +63,7 @@ func lateStep(ctx context.Context, b asyncBackend, sc stepCall, after uint64, un
 		}
 		// The cluster has answered the steps before this one, and takes no causes beside a sequence number.
 		req.ExpectedSeq, req.Incarnation, req.After = seq, in.GetInstance().GetIncarnation(), nil
-		resp, err := b.sendStep(ctx, stepCall{req: req, wait: sc.wait})
+		resp, err := b.sendStep(ctx, stepCall{step: req, wait: sc.wait})
 		switch {
 		case !errors.Is(err, ErrSequenceMismatch):
 			return resp, err
@@ -76,7 +88,7 @@ func calledAt(req *spexv1.TransitionRequest) time.Time {
 // does not reach back far enough to decide, it returns 0.
 func findStep(ctx context.Context, b asyncBackend, req *spexv1.TransitionRequest, called time.Time, last, after uint64) (seq uint64, found bool, err error) {
 	next, old := last+1, false
-	for s, err := range b.History(ctx, req.Id, NewestFirst(), PageSize(100)) {
+	for s, err := range b.History(ctx, req.Id, namespaceOf(req), NewestFirst(), PageSize(100)) {
 		if err != nil {
 			return 0, false, err
 		}
@@ -102,17 +114,17 @@ func findStep(ctx context.Context, b asyncBackend, req *spexv1.TransitionRequest
 // the cluster remembers the request that began it, whatever the age of the request. The cluster does
 // not remember the request of ic, so this request did not begin the instance, unless lateInit sent it
 // earlier with another request id.
-func lateInit(ctx context.Context, b asyncBackend, ic initCall, unknown error) (*spexv1.StepResponse, error) {
-	if ic.req.EventTime == nil {
+func lateInit(ctx context.Context, b asyncBackend, ic stepCall, unknown error) (*spexv1.StepResponse, error) {
+	if ic.init.EventTime == nil {
 		return nil, unknown
 	}
-	req := proto.CloneOf(ic.req)
+	req := proto.CloneOf(ic.init)
 	req.RequestId = uuid.Must(uuid.NewV7()).String()
-	resp, err := b.sendInit(ctx, initCall{req: req, wait: ic.wait})
+	resp, err := b.sendStep(ctx, stepCall{init: req, wait: ic.wait, pinned: ic.pinned})
 	if !errors.Is(err, ErrInstanceInUse) {
 		return resp, err
 	}
-	for s, herr := range b.History(ctx, req.Id, PageSize(1)) {
+	for s, herr := range b.History(ctx, req.Id, namespaceOf(req), PageSize(1)) {
 		if herr != nil {
 			return nil, herr
 		}

@@ -12,9 +12,13 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// unavailableAttempts is from which attempt of a call UNAVAILABLE counts like NO_LEADER. It is then not one node that stops,
+// but for example a cluster that waits for a restore.
+const unavailableAttempts = 8
+
 // outage decides whether there is an outage. During an outage, a call must not wait for room in the
 // buffer. There is an outage when no address gives a sign of life. There is also an outage when, since
-// the last answer, at least as many attempts found no leader as there are calls under way.
+// the last answer, at least as many attempts found no leader as there are calls under way, and while the queue is stuck.
 type outage struct {
 	// answers counts the answers of servers, underWay the asynchronous calls that wait for one.
 	answers  atomic.Uint64
@@ -27,6 +31,8 @@ type outage struct {
 	begun chan struct{}
 	// silent is set when no address gave a sign of life.
 	silent bool
+	// stuck is set while every call that the queue tries has to wait.
+	stuck bool
 	// leaderless is how many attempts found no leader since the last answer.
 	leaderless int64
 }
@@ -35,12 +41,12 @@ type outage struct {
 func (o *outage) noteAttempt(e *Error, async bool) {
 	if e != nil {
 		switch e.Reason {
-		case typesv1.Reason_REASON_NO_LEADER:
-			if async {
+		case typesv1.Reason_REASON_NO_LEADER, typesv1.Reason_REASON_UNAVAILABLE:
+			if async && (e.Is(ErrNoLeader) || e.Attempts >= unavailableAttempts) {
 				o.change(func() { o.leaderless++ })
 			}
 			return
-		case typesv1.Reason_REASON_UNSPECIFIED, typesv1.Reason_REASON_UNAVAILABLE, typesv1.Reason_REASON_NOT_LEADER,
+		case typesv1.Reason_REASON_UNSPECIFIED, typesv1.Reason_REASON_NOT_LEADER,
 			typesv1.Reason_REASON_WRONG_TARGET, typesv1.Reason_REASON_GROUP_HALTED:
 			return // neither an answer nor a sign of an outage
 		}
@@ -49,13 +55,13 @@ func (o *outage) noteAttempt(e *Error, async bool) {
 	o.change(func() { o.silent, o.leaderless = false, 0 })
 }
 
-// change calls the function what, which changes silent or leaderless. Then it decides whether there
+// change calls the function what, which changes silent, stuck or leaderless. Then it decides whether there
 // is an outage.
 func (o *outage) change(what func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	what()
-	on := o.silent || o.leaderless > 0 && o.leaderless >= o.underWay.Load()
+	on := o.silent || o.stuck || o.leaderless > 0 && o.leaderless >= o.underWay.Load()
 	if on == o.on {
 		return
 	}

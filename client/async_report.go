@@ -6,30 +6,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// refuse ends a call that is not sent: it passes err to the Handler, and returns the error that the
-// Handler returns.
-func (q *asyncQueue) refuse(call *asyncCall, err error) error {
-	whole, bad := call.whole()
-	if bad != nil {
-		return bad
-	}
-	return q.reportOutcome(whole, nil, err)
-}
-
-// reportOutcome counts a call and passes it to callHandler.
-func (q *asyncQueue) reportOutcome(call *asyncCall, resp *spexv1.StepResponse, err error) error {
-	q.mu.Lock()
-	if resp != nil {
-		q.count.Stored++
-	} else {
-		q.count.Failed++
-	}
-	q.mu.Unlock()
-	return q.callHandler(call, resp, err)
-}
-
 // callHandler lets the Handler decide about a call, and passes the remaining error to OnError.
-func (q *asyncQueue) callHandler(call *asyncCall, resp *spexv1.StepResponse, err error) error {
+func (q *asyncQueue) callHandler(call stepCall, resp *spexv1.StepResponse, err error) error {
 	e := call.event(resp)
 	if err = q.handler.decide(q.ctx, e, err); err == nil || q.opts.OnError == nil {
 		return err
@@ -60,13 +38,13 @@ func isDeviation(err error) bool {
 
 // notTaken is a call that the queue has no room for, or cannot store.
 type notTaken struct {
-	call *asyncCall
+	call stepCall
 	err  error
 }
 
 // notTakenLocked returns err, the reason why a call was not queued. It also has a goroutine pass
 // the call to the Handler, unless too many such calls already wait for the Handler.
-func (q *asyncQueue) notTakenLocked(call *asyncCall, err error) error {
+func (q *asyncQueue) notTakenLocked(call stepCall, err error) error {
 	if err == ErrFull {
 		q.count.Full++
 	}

@@ -44,8 +44,8 @@ func newRecord(t testing.TB, opts Async, handler Handler) *record {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.asyncQueue = newAsyncQueue(ctx, opts, handler, r)
-	if err := r.open(slog.New(slog.DiscardHandler)); err != nil {
+	r.asyncQueue = newAsyncQueue(ctx, opts, handler, r, slog.New(slog.DiscardHandler))
+	if err := r.open(r.alarm, func(bool) {}); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -57,11 +57,11 @@ func (r *record) end() {
 }
 
 // call returns a call that is named by its instance and a number: "x1" belongs to x.
-func (r *record) call(name string, result error) *asyncCall {
+func (r *record) call(name string, result error) stepCall {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.results[name] = result
-	return &asyncCall{step: &stepCall{req: &spexv1.TransitionRequest{Id: name[:1], Action: name}}}
+	return stepCall{step: &spexv1.TransitionRequest{Id: name[:1], Action: name}}
 }
 
 func (r *record) sendStep(ctx context.Context, sc stepCall) (*spexv1.StepResponse, error) {
@@ -72,15 +72,15 @@ func (r *record) sendStep(ctx context.Context, sc stepCall) (*spexv1.StepRespons
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ran = append(r.ran, sc.req.Action)
-	if err := r.results[sc.req.Action]; err != nil {
+	r.ran = append(r.ran, sc.step.Action)
+	if err := r.results[sc.step.Action]; err != nil {
 		return nil, err
 	}
 	return &spexv1.StepResponse{}, nil
 }
 
-func (r *record) sendInit(context.Context, initCall) (*spexv1.StepResponse, error) {
-	panic("not called")
+func (r *record) launchStep(context.Context, stepCall, func(*spexv1.StepResponse, error)) bool {
+	return false
 }
 func (r *record) Get(context.Context, string, ...ReadOption) (*spexv1.GetInstanceResponse, error) {
 	panic("not called")

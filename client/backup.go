@@ -13,35 +13,40 @@ import (
 
 // ReadState reads the state of a shard, or of the catalog (0), for a backup: in the format of snapshots, with everything
 // that was acknowledged before the call. begin returns where an attempt writes the state. The client calls it again, and
-// begins from the start, when a connection breaks. Only ctx bounds the call.
+// begins from the start, when a connection breaks. The call may take any time, but gives up when attempts have failed for
+// Options.Timeout without any data.
 func (c *Client) ReadState(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error {
 	ctx, done, err := c.startUnboundedCall(ctx)
 	if err != nil {
 		return err
 	}
 	defer done()
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
 	var local error // a failure on this side, which no other node can mend
+	heard := time.Now()
 	err = c.attempts(ctx, &progress{call: call{name: "ReadState", unbounded: true}}, func(ctx context.Context, ep *endpoint) (sent bool, err error) {
-		w, err := begin()
-		if err != nil {
-			local = err
-			return true, nil
-		}
 		stream, err := spexv1.NewBackupServiceClient(ep.conn).ReadState(ctx, &spexv1.ReadStateRequest{Shard: shard})
-		if err != nil {
-			return true, err
-		}
-		for {
-			part, err := stream.Recv()
-			if errors.Is(err, io.EOF) {
-				return true, nil
-			} else if err != nil {
-				return true, err
+		sent = err == nil
+		for w := io.Writer(nil); err == nil; {
+			var part *spexv1.ReadStateResponse
+			if part, err = stream.Recv(); err != nil && !errors.Is(err, io.EOF) {
+				break
 			}
-			if _, local = w.Write(part.GetData()); local != nil {
+			if w == nil { // only now: an attempt without data costs the caller nothing
+				w, local = begin()
+			}
+			if local == nil && err == nil {
+				_, local = w.Write(part.GetData())
+			}
+			if heard = time.Now(); local != nil || err != nil {
 				return true, nil
 			}
 		}
+		if time.Since(heard) >= c.opts.Timeout {
+			giveUp(context.DeadlineExceeded)
+		}
+		return sent, err
 	})
 	return errors.Join(local, err)
 }

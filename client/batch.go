@@ -3,33 +3,18 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/peer"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/conformance/fill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// instanceKey identifies an instance, whatever its incarnation.
-type instanceKey struct{ namespace, id string }
-
-// keyOf returns the instance of a step. An empty namespace is the default one.
-func keyOf(r interface {
-	GetNamespace() string
-	GetId() string
-}) instanceKey {
-	return instanceKey{cmp.Or(r.GetNamespace(), "default"), r.GetId()}
-}
-
 // prepare returns a copy of a step with the namespace and request id filled in.
 func (c *Client) prepare(r *spexv1.TransitionRequest) *spexv1.TransitionRequest {
-	out := proto.CloneOf(r)
+	out := r.CloneVT()
 	if out.Namespace == "" {
 		out.Namespace = c.opts.Namespace
 	}
@@ -59,132 +44,112 @@ func (c *Client) TransitionBatch(ctx context.Context, steps []*spexv1.Transition
 	if len(steps) == 0 {
 		return nil, nil
 	}
-	b := &batch{
-		steps:   make([]*spexv1.TransitionRequest, len(steps)),
-		results: make([]*spexv1.TransitionResult, len(steps)),
-		doubt:   make([]bool, len(steps)),
+	results := make([]*spexv1.TransitionResult, len(steps))
+	find := func(instanceKey) *callLink { return nil }
+	if c.startCall() == nil { // or else the flight fails, and gives each step its result
+		defer c.calls.Done()
+		find = func(in instanceKey) *callLink { return c.links.find(ctx, in) }
 	}
-	for i, s := range steps {
-		b.steps[i] = c.prepare(s)
-		b.open = append(b.open, i)
+	var flights []*flight
+	for i, p := range c.divide(steps, find) {
+		f := c.newFlight(ctx, methodBatch, &p.req, &p.resp, p.link)
+		p.results, f.part, f.uncounted, f.ended = results, p, i > 0, make(chan error, 1)
+		f.start()
+		flights = append(flights, f)
 	}
-	err := c.do(ctx, call{name: "TransitionBatch", write: true}, func(ctx context.Context, ep *endpoint) (bool, error) {
-		return c.sendBatch(ctx, ep, b)
-	})
-	if err != nil {
-		b.giveUp(err)
-		return b.results, err
+	var first error
+	for _, f := range flights {
+		if err := f.wait(); err != nil {
+			f.part.giveUp(fromRPC(err))
+			first = cmp.Or(first, err)
+		}
 	}
-	return b.results, nil
+	if e, ok := first.(*Error); ok { // it speaks for the whole batch
+		e.NotApplied = !slices.ContainsFunc(results, func(r *spexv1.TransitionResult) bool { return !r.GetError().GetNotApplied() })
+	}
+	return results, first
 }
 
-// batch is a TransitionBatch under way.
-type batch struct {
-	steps   []*spexv1.TransitionRequest
+// batchPart has the steps of a batch that go to one node.
+type batchPart struct {
+	link *callLink
+	// req has the steps without a final result, and open what the part knows of each.
+	req  spexv1.TransitionBatchRequest
+	open []batchStep
+	resp spexv1.TransitionBatchResponse
+	// results are those of the whole batch.
 	results []*spexv1.TransitionResult
-	// doubt marks the steps that a failed attempt may have applied.
-	doubt []bool
-	// open are the indexes of the steps without a final result, ascending.
-	open []int
-	// linked is set once the steps were sent over links.
-	linked bool
 }
 
-// sendBatch sends the open steps once: the first time over links, and later to ep. If some steps stay
-// open, it returns the failure of the first one, so that the retry loop continues.
-func (c *Client) sendBatch(ctx context.Context, ep *endpoint, b *batch) (bool, error) {
-	if !b.linked {
-		b.linked = true
-		if results := c.sendLinkedBatch(ctx, b); results != nil {
-			return true, b.outcome(results)
+type batchStep struct {
+	// at is the place of the step in its batch.
+	at int
+	// doubt is set if a failed attempt may have applied the step.
+	doubt bool
+}
+
+// divide prepares the steps of a batch, and divides them by their links. All steps of an instance are in one part,
+// which keeps their order, even if the leader changes meanwhile.
+func (c *Client) divide(steps []*spexv1.TransitionRequest, find func(instanceKey) *callLink) (parts []*batchPart) {
+	of := make(map[instanceKey]*batchPart, len(steps))
+	for i, s := range steps {
+		s = c.prepare(s)
+		key := keyOf(s)
+		p := of[key]
+		if p == nil {
+			link := find(key)
+			n := slices.IndexFunc(parts, func(p *batchPart) bool { return p.link == link })
+			if n < 0 {
+				n, parts = len(parts), append(parts, &batchPart{link: link, open: make([]batchStep, 0, len(steps)-i)})
+				parts[n].req.Transitions = make([]*spexv1.TransitionRequest, 0, len(steps)-i)
+			}
+			p, of[key] = parts[n], parts[n]
 		}
+		p.req.Transitions, p.open = append(p.req.Transitions, s), append(p.open, batchStep{at: i})
 	}
-	req := &spexv1.TransitionBatchRequest{}
-	for _, i := range b.open {
-		req.Transitions = append(req.Transitions, b.steps[i])
+	return parts
+}
+
+// settle stores the results of an attempt. For each instance, the first step with a temporary failure and all steps
+// after it stay open. settle returns the first of these failures, or that of the whole attempt.
+func (p *batchPart) settle(sent bool, err error) error {
+	if err == nil && len(p.resp.Results) != len(p.open) {
+		err = fmt.Errorf("client: the server returned %d results for %d steps", len(p.resp.Results), len(p.open))
 	}
-	var to peer.Peer
-	resp, err := spexv1.NewInstanceServiceClient(ep.conn).TransitionBatch(ctx, req, grpc.Peer(&to))
 	if err != nil {
-		sent := to.Addr != nil
-		if sent && !fromRPC(err).NotApplied {
-			for _, i := range b.open {
-				b.doubt[i] = true
+		doubt := sent && !fromRPC(err).NotApplied
+		for n := range p.open {
+			p.open[n].doubt = p.open[n].doubt || doubt
+		}
+		return err
+	}
+	steps, open, again := p.req.Transitions, p.open, map[instanceKey]bool{}
+	p.req.Transitions, p.open = nil, nil
+	for n, r := range p.resp.Results {
+		s, key, d := open[n], keyOf(steps[n]), r.GetError()
+		p.results[s.at], r.RequestId = r, cmp.Or(r.RequestId, steps[n].RequestId)
+		if s.doubt = s.doubt || !d.GetNotApplied(); d != nil {
+			d.NotApplied = !s.doubt
+		}
+		if again[key] || d != nil && fromDetail(d).Temporary() {
+			again[key], p.req.Transitions, p.open = true, append(p.req.Transitions, steps[n]), append(p.open, s)
+			if err == nil {
+				err = fromDetail(d).status()
 			}
 		}
-		return sent, err
 	}
-	if len(resp.GetResults()) != len(b.open) {
-		return true, fmt.Errorf("client: the server returned %d results for %d steps", len(resp.GetResults()), len(b.open))
-	}
-	fill.Message(resp)
-	return true, b.outcome(resp.GetResults())
+	return err
 }
 
-// outcome stores the results of the open steps. It returns the first temporary failure.
-func (b *batch) outcome(results []*spexv1.TransitionResult) error {
-	if e := b.storeResults(results); e != nil {
-		return e.status()
+// giveUp gives each open step the error of its last attempt, or else e.
+func (p *batchPart) giveUp(e *Error) {
+	for n, s := range p.open {
+		d := cmp.Or(p.results[s.at].GetError(), e.toDetail())
+		d.NotApplied = !s.doubt
+		p.results[s.at] = failedResult(p.req.Transitions[n], d)
 	}
-	return nil
 }
 
-// storeResults stores the results of the open steps and determines which steps to send again:
-// for each instance, the first step with a temporary failure and all steps after it. It returns
-// the first of these failures.
-func (b *batch) storeResults(results []*spexv1.TransitionResult) *Error {
-	var first *Error
-	again := make(map[instanceKey]bool)
-	var open []int
-	for n, i := range b.open {
-		r := results[n]
-		if r.RequestId == "" {
-			r.RequestId = b.steps[i].RequestId
-		}
-		b.results[i] = r
-		key := keyOf(b.steps[i])
-		if again[key] {
-			// The step may have been applied if its link broke, or if the server stored it after all.
-			b.doubt[i] = b.doubt[i] || !r.GetError().GetNotApplied()
-			open = append(open, i)
-			continue
-		}
-		var e *Error
-		if !errors.As(ResultError(r), &e) || !e.Temporary() {
-			if d := r.GetError(); d != nil && b.doubt[i] {
-				d.NotApplied = false
-			}
-			continue
-		}
-		if !e.NotApplied {
-			b.doubt[i] = true
-		}
-		again[key] = true
-		open = append(open, i)
-		if first == nil {
-			first = e
-		}
-	}
-	b.open = open
-	return first
-}
-
-// giveUp fills in results for the steps that are still open, and clears NotApplied for steps
-// that an earlier attempt may have applied.
-func (b *batch) giveUp(err error) {
-	var e *Error
-	if !errors.As(err, &e) {
-		e = &Error{Message: err.Error(), NotApplied: true}
-	}
-	for _, i := range b.open {
-		r := b.results[i]
-		if r.GetError() == nil {
-			r = &spexv1.TransitionResult{
-				RequestId: b.steps[i].RequestId,
-				Outcome:   &spexv1.TransitionResult_Error{Error: e.toDetail()},
-			}
-			b.results[i] = r
-		}
-		r.GetError().NotApplied = !b.doubt[i] && (e.NotApplied || r.GetError().GetNotApplied())
-	}
+func failedResult(step *spexv1.TransitionRequest, d *typesv1.ErrorDetail) *spexv1.TransitionResult {
+	return &spexv1.TransitionResult{RequestId: step.RequestId, Outcome: &spexv1.TransitionResult_Error{Error: d}}
 }

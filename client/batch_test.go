@@ -48,7 +48,7 @@ func TestBatch(t *testing.T) {
 				net := newNet("a:1", "b:1")
 				defer net.stop()
 				net.node("a:1").script, net.node("b:1").script = tc.a, tc.b
-				c := net.client(t, nil, "a:1", "b:1")
+				c := linked(net.client(t, nil, "a:1", "b:1"))
 				defer c.Close()
 				batch := steps("x1", "y1", "x2", "y2", "x3")
 				results, err := c.TransitionBatch(context.Background(), batch)
@@ -83,7 +83,7 @@ func TestBatchGivesUp(t *testing.T) {
 			script = append(script, reason(typesv1.Reason_REASON_NO_LEADER))
 		}
 		net.node("a:1").script = script
-		c := net.client(t, nil, "a:1")
+		c := linked(net.client(t, nil, "a:1"))
 		defer c.Close()
 		results, err := c.TransitionBatch(ctxIn(t, time.Second), steps("x1", "z1", "y1"))
 		if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, ErrNoLeader) || len(results) != 3 {
@@ -112,7 +112,7 @@ func TestBatchDoubtsAllLostSteps(t *testing.T) {
 			script = append(script, reason(typesv1.Reason_REASON_NO_LEADER))
 		}
 		net.node("a:1").script = script
-		c := net.client(t, nil, "a:1")
+		c := linked(net.client(t, nil, "a:1"))
 		defer c.Close()
 		results, err := c.TransitionBatch(ctxIn(t, time.Second), steps("x1", "x2"))
 		if !errors.Is(err, context.DeadlineExceeded) || len(net.order("x")) != 2 {
@@ -131,11 +131,11 @@ func TestBatchDoubtsAllLostSteps(t *testing.T) {
 func TestBatchKeepsInstancesTogether(t *testing.T) {
 	links := []*callLink{{}, {}, {}, {}}
 	found := 0
-	parts := divide(steps("x1", "y1", "x2", "y2", "x3"), []int{0, 1, 2, 4}, func(instanceKey) *callLink {
+	parts := new(Client).divide(steps("x1", "y1", "x2", "x3"), func(instanceKey) *callLink {
 		found++
 		return links[found-1]
 	})
-	if len(parts) != 2 || !slices.Equal(parts[links[0]], []int{0, 2, 3}) || !slices.Equal(parts[links[1]], []int{1}) {
+	if len(parts) != 2 || !slices.Equal(parts[0].open, []batchStep{{at: 0}, {at: 2}, {at: 3}}) || !slices.Equal(parts[1].open, []batchStep{{at: 1}}) {
 		t.Errorf("got %v", parts)
 	}
 }
@@ -152,7 +152,7 @@ func TestBatchLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newNet("a:1")
 		defer net.stop()
-		c := net.client(t, nil, "a:1")
+		c := linked(net.client(t, nil, "a:1"))
 		defer c.Close()
 		if r, err := c.TransitionBatch(context.Background(), nil); r != nil || err != nil {
 			t.Errorf("empty batch: %v, %v", r, err)
@@ -199,7 +199,7 @@ func TestOrderUnderRandomFaults(t *testing.T) {
 					net.node(a).script = append(net.node(a).script, faults[n])
 				}
 			}
-			c := net.client(t, func(o *Options) { o.Timeout = time.Hour }, "a:1", "b:1")
+			c := linked(net.client(t, func(o *Options) { o.Timeout = time.Hour }, "a:1", "b:1"))
 			defer c.Close()
 			var results []*spexv1.TransitionResult
 			var err error

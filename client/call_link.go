@@ -7,17 +7,16 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-
 	"github.com/spexio/spex/internal/frames"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -26,10 +25,11 @@ type callLink struct {
 	c   *Client
 	ep  *endpoint
 	out *frames.Outbox
-	// opened is closed when the stream is open or has failed.
-	opened chan struct{}
-	ctx    context.Context // ends with the stream
-	end    context.CancelCauseFunc
+	// opened is set once the stream is open, and ended once it takes no more calls. atHome is set once waiting steps
+	// may use it; see home.
+	opened, ended, atHome atomic.Bool
+	ctx                   context.Context // ends with the stream
+	end                   context.CancelCauseFunc
 
 	mu sync.Mutex // guards the fields below
 	// waiting has the calls without an answer, by tag; it is nil once the link has ended.
@@ -37,28 +37,21 @@ type callLink struct {
 	tag     uint64 // the last one that was given out
 	// messages counts those that arrived.
 	messages uint64
-	// err is why the link ended, nil while it is open or being opened. refused is set if the server
-	// does not accept links, and has seen no call.
-	err     error
+	// refused is set if the server does not accept links, and has seen no call.
 	refused bool
-}
-
-// linkCall is a call that waits for its answer.
-type linkCall struct {
-	finish linkFinish
-	// limit is how long the call may wait, 0 for as long as its caller does.
-	limit time.Duration
-	// ticks is how many ticks of the link's watch the call has waited.
+	// ticks counts those of watch.
 	ticks int
 }
 
-// linkFinish receives the answer to a call, or an error if the link failed before the answer came.
-// The link calls it once, on a goroutine that serves other calls too, so it must not block.
-type linkFinish func(answer frames.Frame, err error)
+// linkCall is a flight that waits for its answer until a tick of the link; 0 means for as long as its caller does.
+type linkCall struct {
+	*flight
+	until int
+}
 
-// openLink opens a link in the background. Calls wait until it is open.
+// openLink opens a link in the background.
 func (c *Client) openLink(ep *endpoint) *callLink {
-	l := &callLink{c: c, ep: ep, out: frames.NewOutbox(c.opts.MaxMessageBytes), opened: make(chan struct{}), waiting: map[uint64]linkCall{}}
+	l := &callLink{c: c, ep: ep, out: frames.NewOutbox(c.opts.MaxMessageBytes), waiting: map[uint64]linkCall{}}
 	l.ctx, l.end = context.WithCancelCause(c.ctx)
 	c.links.running.Go(l.run)
 	return l
@@ -66,36 +59,25 @@ func (c *Client) openLink(ep *endpoint) *callLink {
 
 // run opens the stream, and works until it has ended.
 func (l *callLink) run() {
+	var work sync.WaitGroup
+	defer work.Wait()
 	defer l.end(nil)
 	if t := l.c.opts.AttemptTimeout; t > 0 {
 		defer time.AfterFunc(t, func() {
-			if !l.isOpen() {
+			if !l.opened.Load() {
 				l.end(errHung)
 			}
 		}).Stop()
 	}
+	token, _ := l.c.pool.tokens.current() // without one, the stream fails
 	stream, err := spexv1.NewInstanceServiceClient(l.ep.conn).Calls(l.ctx, grpc.ForceCodecV2(frames.Codec))
-	if err != nil {
-		l.fail(err)
-		close(l.opened)
-		return
+	if err == nil {
+		l.opened.Store(true)
+		work.Go(func() { l.send(stream) })
+		work.Go(func() { l.watch(token) })
+		err = l.receive(stream)
 	}
-	close(l.opened)
-	var work sync.WaitGroup
-	defer work.Wait()
-	work.Go(func() { l.send(stream) })
-	work.Go(l.watch)
-	l.fail(l.receive(stream))
-	l.end(nil)
-}
-
-func (l *callLink) isOpen() bool {
-	select {
-	case <-l.opened:
-		return true
-	default:
-		return false
-	}
+	l.fail(err)
 }
 
 // send sends the calls until the stream ends.
@@ -126,8 +108,8 @@ func (l *callLink) receive(stream grpc.ClientStream) error {
 		l.mu.Unlock()
 		err := frames.Split(m.Data, func(f frames.Frame) error {
 			if f.Tag != 0 {
-				if finish := l.take(f.Tag); finish != nil {
-					finish(f, nil)
+				if call := l.take(f.Tag); call != nil {
+					call.answered(f, nil)
 				}
 				return nil
 			}
@@ -145,12 +127,12 @@ func (l *callLink) receive(stream grpc.ClientStream) error {
 }
 
 // take removes a call from those that wait. It returns nil if the call does not wait.
-func (l *callLink) take(tag uint64) linkFinish {
+func (l *callLink) take(tag uint64) *flight {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	finish := l.waiting[tag].finish
+	f := l.waiting[tag].flight
 	delete(l.waiting, tag)
-	return finish
+	return f
 }
 
 // fail ends the link: every call that waits gets the reason.
@@ -171,12 +153,12 @@ func (l *callLink) fail(err error) {
 		err = (&Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, NotApplied: e.NotApplied,
 			Message: fmt.Sprintf("the node at %s has ended the stream: %s", l.ep.address, e.Message)}).status()
 	}
-	l.err = err
+	l.ended.Store(true)
 	waiting := l.waiting
 	l.waiting = nil
 	l.mu.Unlock()
 	for _, w := range waiting {
-		w.finish(frames.Frame{}, err)
+		w.answered(frames.Frame{}, err)
 	}
 }
 
@@ -184,15 +166,15 @@ func (l *callLink) silent(how string) error {
 	return status.Errorf(codes.DeadlineExceeded, "the node at %s %s", l.ep.address, how)
 }
 
-// state returns why the link ended, nil while it can be used, and whether the server refused it.
-func (l *callLink) state() (refused bool, err error) {
+func (l *callLink) wasRefused() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.refused, l.err
+	return l.refused
 }
 
-// watch ends the link when its node hangs, and fails the calls that have waited for too long.
-func (l *callLink) watch() {
+// watch ends the link when its node hangs, and fails the calls that have waited for too long. A stream keeps the
+// rights of the token that it began with, so watch also retires the link when that is replaced.
+func (l *callLink) watch(token string) {
 	tick := time.NewTicker(lifeAfter)
 	defer tick.Stop()
 	var heard uint64
@@ -202,9 +184,12 @@ func (l *callLink) watch() {
 		case <-l.ctx.Done():
 			return
 		}
+		if now, _ := l.c.pool.tokens.current(); now != token {
+			l.ended.Store(true)
+		}
 		late, silent := l.tick(&heard)
-		for _, finish := range late {
-			finish(frames.Frame{}, l.silent("does not answer"))
+		for _, f := range late {
+			f.answered(frames.Frame{}, l.silent("does not answer"))
 		}
 		if silent && l.c.pool.replaceable(l.ep) && !l.c.pool.alive(l.ctx, l.ep) {
 			l.end(errHung)
@@ -212,76 +197,54 @@ func (l *callLink) watch() {
 	}
 }
 
-// tick removes the calls that have waited for longer than their limit. It reports whether calls
-// wait, and no message has arrived since the last tick.
-func (l *callLink) tick(heard *uint64) (late []linkFinish, silent bool) {
+// tick removes the calls that have waited for longer than their limit, and ends a retired link without calls. It
+// reports whether calls wait, and no message has arrived since the last tick.
+func (l *callLink) tick(heard *uint64) (late []*flight, silent bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if len(l.waiting) == 0 && l.ended.Load() {
+		l.end(nil)
+	}
 	silent = len(l.waiting) > 0 && l.messages == *heard
 	*heard = l.messages
+	l.ticks++
 	for tag, w := range l.waiting {
-		w.ticks++
-		if l.waiting[tag] = w; w.limit > 0 && time.Duration(w.ticks-1)*lifeAfter >= w.limit {
+		if w.until != 0 && l.ticks >= w.until {
 			delete(l.waiting, tag)
-			late = append(late, w.finish)
+			late = append(late, w.flight)
 		}
 	}
 	return late, silent
 }
 
-// start sends a request. It returns the tag of the call, or an error if the request was not sent. The
-// link must be open. A call without an answer fails after the limit, unless that is 0.
-func (l *callLink) start(field protowire.Number, req proto.Message, limit time.Duration, finish linkFinish) (tag uint64, err error) {
+// start takes the request of a flight, unless the link has ended. The link then calls f.answered once, on another
+// goroutine, unless the caller takes the flight back. A flight without an answer fails after the limit, if that is positive.
+func (l *callLink) start(f *flight, limit time.Duration) bool {
 	l.mu.Lock()
-	if l.err != nil {
-		defer l.mu.Unlock()
-		return 0, l.err
+	defer l.mu.Unlock()
+	if l.ended.Load() {
+		return false
 	}
 	l.tag++
-	tag = l.tag
-	l.waiting[tag] = linkCall{finish: finish, limit: limit}
-	l.mu.Unlock()
-	err = l.out.Add(tag, field, func(b []byte) ([]byte, error) { return proto.MarshalOptions{}.MarshalAppend(b, req) })
-	if err == nil || l.take(tag) == nil { // the link has failed meanwhile, and has called finish
-		return tag, nil
+	// Package proto also checks that all text is UTF-8.
+	err := l.out.Add(l.tag, f.method.request, func(b []byte) ([]byte, error) { return proto.MarshalOptions{}.MarshalAppend(b, f.req) })
+	if err != nil {
+		go f.answered(frames.Frame{}, unsendable(err))
+		return true
 	}
-	e := &Error{Reason: typesv1.Reason_REASON_INVALID_ARGUMENT, Code: codes.InvalidArgument, NotApplied: true}
+	w := linkCall{flight: f}
+	if limit > 0 {
+		w.until = l.ticks + 2 + int((limit-1)/lifeAfter)
+	}
+	f.tag, l.waiting[l.tag] = l.tag, w
+	return true
+}
+
+// unsendable returns the error of a request that cannot be encoded.
+func unsendable(err error) error {
+	e := &Error{Reason: typesv1.Reason_REASON_INVALID_ARGUMENT, Code: codes.InvalidArgument, NotApplied: true, Message: "the request cannot be sent: " + err.Error()}
 	if errors.Is(err, frames.ErrTooLarge) {
 		e.Reason, e.Code = typesv1.Reason_REASON_LIMIT_EXCEEDED, codes.ResourceExhausted
 	}
-	e.Message = "the request cannot be sent: " + err.Error()
-	return 0, e
-}
-
-// call sends a request and waits for its answer. sent reports whether the request may have left this
-// process.
-func (l *callLink) call(ctx context.Context, field protowire.Number, req proto.Message) (answer frames.Frame, sent bool, err error) {
-	select {
-	case <-l.opened:
-	case <-ctx.Done():
-		return answer, false, ctx.Err()
-	}
-	var result linkResult
-	done := make(chan struct{})
-	tag, err := l.start(field, req, max(l.c.opts.AttemptTimeout, 0), func(f frames.Frame, err error) {
-		result = linkResult{f, err}
-		close(done)
-	})
-	if err != nil {
-		return answer, false, err
-	}
-	select {
-	case <-done:
-	case <-ctx.Done():
-		if l.take(tag) != nil {
-			return answer, true, ctx.Err()
-		}
-		<-done // the answer has arrived
-	}
-	return result.answer, true, result.err
-}
-
-type linkResult struct {
-	answer frames.Frame
-	err    error
+	return e
 }

@@ -54,6 +54,7 @@ func TestStepsGoToTheirLeaders(t *testing.T) {
 		synctest.Wait()
 		send("low", false)
 		send("high", true)
+		synctest.Wait() // each new link brings routes
 		c.links.learnRoutes(routes("c:1", "gone:1"))
 		send("moved", false)
 		send("the leader cannot be reached", true)
@@ -72,7 +73,7 @@ func TestACallDoesNotHoldUpOthers(t *testing.T) {
 		net := newNet("a:1")
 		defer net.stop()
 		net.node("a:1").script = []fault{hang}
-		c := net.client(t, nil, "a:1")
+		c := linked(net.client(t, nil, "a:1"))
 		defer c.Close()
 		ctx, cancel := context.WithCancel(context.Background())
 		var work sync.WaitGroup
@@ -115,7 +116,7 @@ func TestLinkTimeouts(t *testing.T) {
 				net := newNet("a:1")
 				defer net.stop()
 				net.node("a:1").script = []fault{hang}
-				c := net.client(t, tc.options, "a:1")
+				c := linked(net.client(t, tc.options, "a:1"))
 				defer c.Close()
 				begun := time.Now()
 				_, err := c.Transition(context.Background(), "x", "pay", "paid")
@@ -136,7 +137,7 @@ func TestLinkBreaksUnderLoad(t *testing.T) {
 			f := []fault{nil, nil, nil, dropAfter, nil, nil, dropBefore}[i%7]
 			net.node("a:1").script = append(net.node("a:1").script, f)
 		}
-		c := net.client(t, nil, "a:1", "b:1")
+		c := linked(net.client(t, nil, "a:1", "b:1"))
 		defer c.Close()
 		var work sync.WaitGroup
 		for n := range 40 {

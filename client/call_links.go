@@ -1,9 +1,12 @@
 package client
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"google.golang.org/grpc/metadata"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring/slot"
@@ -68,14 +71,16 @@ func (s *callLinks) learnRoutes(r *spexv1.Routes) {
 }
 
 // find returns the link for an instance: to the leader of its shard if that is known, else to the
-// node that other calls use. It returns nil if there is none at the moment.
-func (s *callLinks) find(in instanceKey) *callLink {
+// node that other calls use. It returns nil if there is none at the moment, and for a call with headers, which
+// would be lost.
+func (s *callLinks) find(ctx context.Context, in instanceKey) *callLink {
+	if _, headers := metadata.FromOutgoingContext(ctx); headers || s.c.opts.SeparateCalls || ctx.Err() != nil {
+		return nil
+	}
 	if t := s.routes.Load(); t != nil {
 		leader := &t.leaders[t.shards[slot.Of(in.namespace, in.id)]]
-		if l := leader.link.Load(); l != nil {
-			if _, err := l.state(); err == nil {
-				return l
-			}
+		if l := leader.link.Load(); l != nil && !l.ended.Load() {
+			return l
 		}
 		if leader.address != "" {
 			if ep := s.c.pool.follow(leader.address); ep != nil {
@@ -104,21 +109,18 @@ func (s *callLinks) to(ep *endpoint) *callLink {
 		s.byAddress[ep.address] = at
 	}
 	if at.link != nil {
-		refused, err := at.link.state()
-		if err == nil {
+		if !at.link.ended.Load() {
 			return at.link
 		}
 		if at.notBefore.IsZero() {
 			at.notBefore = time.Now().Add(linkPause)
-			if refused {
+			if at.link.wasRefused() {
 				at.notBefore = time.Now().Add(refusedPause)
 			}
 		}
 		if time.Now().Before(at.notBefore) {
 			return nil
 		}
-	}
-	if at.link != nil {
 		s.c.stats.reconnects.Add(1)
 	}
 	*at = linkSlot{link: s.c.openLink(ep)}

@@ -29,7 +29,8 @@ var errDownloadTooLarge = fmt.Errorf("client: the answer is larger than %d bytes
 // the specification equals an earlier version, that version becomes the current one again, with its
 // model. The client begins instances in the version that it applied last, even if other programs
 // apply other versions. When no server answers, ApplySpecification returns an error. The client
-// then tries again before it begins the next instance of the specification.
+// then tries again before it begins the next instance of the specification. It does the same, with
+// ErrWrongCluster, while the steps in Async.Dir belong to another cluster.
 func (c *Client) ApplySpecification(ctx context.Context, spec *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
 	if proto.Size(spec) == 0 {
 		return nil, &Error{Code: codes.InvalidArgument, Reason: typesv1.Reason_REASON_INVALID_ARGUMENT, NotApplied: true, Message: "specification is missing"}
@@ -41,6 +42,11 @@ func (c *Client) ApplySpecification(ctx context.Context, spec *typesv1.Specifica
 	cl := call{name: "ApplySpecification", write: true, unbounded: true}
 	var resp *spexv1.ApplySpecificationResponse
 	err = c.do(ctx, cl, func(ctx context.Context, ep *endpoint) (bool, error) {
+		if c.opts.Async.Dir != "" || isAsync(ctx) { // a cluster with a specification takes no restore
+			if err := c.home.check(ctx, ep, true); err != nil {
+				return false, err
+			}
+		}
 		if err := requireFeatures(ctx, ep, spec); err != nil {
 			return false, err
 		}

@@ -49,12 +49,8 @@ func WithChain(ctx context.Context) context.Context {
 // the context that the previous Extract returned: the next step then follows from the steps of all
 // senders.
 func Extract(ctx context.Context, message Carrier) context.Context {
-	header := message.Get(causes.Header)
-	if many, ok := message.(interface{ Values(key string) []string }); ok { // http.Header has this method
-		header = strings.Join(many.Values(causes.Header), ",")
-	}
 	c := &chain{last: chainOf(ctx).steps()}
-	for _, of := range causes.Parse(header) {
+	for _, of := range causes.Parse(baggage(message)) {
 		for _, request := range of.Requests {
 			c.add(instanceKey{of.Namespace, of.ID}, request, nil)
 		}
@@ -66,10 +62,18 @@ func Extract(ctx context.Context, message Carrier) context.Context {
 // of them, in the header `baggage`. It keeps what other programs have written there. Inject adds
 // nothing if the context does not come from WithChain or Extract.
 func Inject(ctx context.Context, message Carrier) {
-	old := message.Get(causes.Header)
+	old := baggage(message)
 	if header := causes.Write(old, chainOf(ctx).steps()); header != old {
 		message.Set(causes.Header, header)
 	}
+}
+
+// baggage returns all lines of the header as one.
+func baggage(message Carrier) string {
+	if many, ok := message.(interface{ Values(key string) []string }); ok { // http.Header has this method
+		return strings.Join(many.Values(causes.Header), ",")
+	}
+	return message.Get(causes.Header)
 }
 
 type chainKey struct{}
@@ -102,9 +106,9 @@ func (c *chain) find(key instanceKey) int {
 
 // linkStep makes a step follow from the last steps of its instance, unless the caller has
 // chosen what the step follows from. A step without earlier steps still waits for its instance
-// to begin.
+// to begin. req is nil for an Init.
 func (c *chain) linkStep(req *spexv1.TransitionRequest) {
-	if c == nil || len(req.After) > 0 || req.ExpectedSeq != 0 {
+	if c == nil || req == nil || len(req.After) > 0 || req.ExpectedSeq != 0 {
 		return
 	}
 	c.mu.Lock()

@@ -14,9 +14,9 @@ import (
 // after builds a step in a context and returns the request ids that it follows from.
 func after(ctx context.Context, id string, opts ...StepOption) []string {
 	sc := requests{newRequestID: func() string { return "made" }}.step("o", "a", "", append(opts, WithRequestID(id)))
-	chainOf(ctx).linkStep(sc.req)
+	chainOf(ctx).linkStep(sc.step)
 	sc.chain(ctx)
-	return sc.req.After
+	return sc.step.After
 }
 
 func TestStepsOfAChain(t *testing.T) {
@@ -55,7 +55,7 @@ func TestChainSideBySide(t *testing.T) {
 	for i := range 8 {
 		want = append(want, fmt.Sprint("side", i))
 		calls = append(calls, requests{}.step("o", "a", "", []StepOption{WithRequestID(want[i])}))
-		chainOf(ctx).linkStep(calls[i].req)
+		chainOf(ctx).linkStep(calls[i].step)
 	}
 	var all sync.WaitGroup
 	for _, sc := range calls { // no step is stored before all of them were sent
@@ -77,7 +77,7 @@ func TestMessages(t *testing.T) {
 	}
 	message := MapCarrier{"baggage": "user=ann"}
 	Inject(first, message)
-	if got := message["baggage"]; got != "user=ann,spex=o=1" {
+	if got := message["baggage"]; got != "user=ann,spex=o%3D1" {
 		t.Errorf("the first message says %q", got)
 	}
 	second := Extract(context.Background(), message)
@@ -145,5 +145,13 @@ func TestChainOfAClient(t *testing.T) {
 	}
 	if want := []string{"1[__initialisation__]", "2[1]", "3[1]", "4[3]"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestInjectKeepsAllLinesOfBaggage(t *testing.T) {
+	header := http.Header{"Baggage": {"a=1", "b=2,spex=o=old"}}
+	Inject(Extract(t.Context(), MapCarrier{"baggage": "spex=o=new"}), header)
+	if got := header.Values("baggage"); !slices.Equal(got, []string{"a=1,b=2,spex=o%3Dnew"}) {
+		t.Errorf("got %q", got)
 	}
 }

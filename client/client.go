@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,8 +33,9 @@ type Client struct {
 	// that a node that lags behind does not reject a specification that was just applied.
 	catalogIndex atomic.Uint64
 
-	versions versions
-	links    callLinks
+	stepper
+	home  home
+	links callLinks
 
 	stats counters
 	async *asyncQueue
@@ -71,6 +74,7 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("client: dial: %w", err)
 	}
+	alarm := cmp.Or(opts.Logger, slog.Default())
 	opts, err := opts.withDefaults()
 	if err != nil {
 		return nil, err
@@ -82,10 +86,17 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 	c := &Client{opts: opts, pool: p}
 	c.links = callLinks{c: c, byAddress: map[string]*linkSlot{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.async = newAsyncQueue(c.ctx, opts.Async, opts.Handler, c)
-	if err := c.async.open(opts.Logger); err != nil {
+	c.stepper = stepper{handler: opts.Handler, timeout: opts.Timeout, exchange: c.exchangeStep, beforePoll: c.pauseForVerdict}
+	c.home = home{c: c, changed: make(chan struct{}, 1)}
+	c.async = newAsyncQueue(c.ctx, opts.Async, opts.Handler, c, alarm)
+	if err := c.async.open(opts.Logger, c.home.open); err != nil {
 		c.cancel()
 		return nil, errors.Join(err, p.close())
+	}
+	if opts.Async.Dir != "" {
+		c.background.Go(c.home.save)
+	} else {
+		c.async.flushPatience = opts.Timeout
 	}
 	if opts.Handler != nil && !opts.IgnoreTimeouts {
 		w := &timeoutWatch{handler: opts.Handler, watch: c.Watch, logger: opts.Logger}

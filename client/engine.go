@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -68,17 +69,17 @@ type ManagerOptions struct {
 	// NewRequestID generates the id of a request that has none; nil means UUIDv7. Many
 	// goroutines call it concurrently.
 	NewRequestID func() string
-	// Logger receives messages for the operator; nil means no logging.
+	// Logger receives messages for the operator; see Options.Logger.
 	Logger *slog.Logger
 }
 
 // inProcess is the Manager of an Engine.
 type inProcess struct {
-	versions versions
-	engine   Engine
-	opts     ManagerOptions
-	async    *asyncQueue
-	cancel   context.CancelFunc
+	stepper
+	engine Engine
+	opts   ManagerOptions
+	async  *asyncQueue
+	cancel context.CancelFunc
 	// background waits for the goroutines that run until cancel is called.
 	background sync.WaitGroup
 }
@@ -94,6 +95,7 @@ func NewManager(engine Engine, opts ManagerOptions) (Manager, error) {
 	if opts.NewRequestID == nil {
 		opts.NewRequestID = func() string { return uuid.Must(uuid.NewV7()).String() }
 	}
+	alarm := cmp.Or(opts.Logger, slog.Default())
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -103,8 +105,11 @@ func NewManager(engine Engine, opts ManagerOptions) (Manager, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &inProcess{engine: engine, opts: opts, cancel: cancel}
-	m.async = newAsyncQueue(ctx, async, opts.Handler, m)
-	if err := m.async.open(opts.Logger); err != nil {
+	// Polls need no pause: the engine itself waits for a verdict, until its budget for judging is spent.
+	m.stepper = stepper{handler: opts.Handler, timeout: opts.Timeout, exchange: m.exchangeStep, beforePoll: func(context.Context, int) {}}
+	m.async = newAsyncQueue(ctx, async, opts.Handler, m, alarm)
+	m.async.impatient = async.Dir == ""
+	if err := m.async.open(opts.Logger, func(bool) {}); err != nil {
 		cancel()
 		return nil, err
 	}
@@ -151,61 +156,19 @@ func callEngine[Req, Resp any](ctx context.Context, m *inProcess, method func(co
 	return resp, err
 }
 
-// callUntilJudged calls method for a step. When wait is on, it repeats the call while the
-// verdict is pending.
-func callUntilJudged[Req any](ctx context.Context, m *inProcess, wait verdictWait, method func(context.Context, *Req) (*spexv1.StepResponse, error), req *Req) (resp *spexv1.StepResponse, err error) {
-	err = m.do(ctx, func(ctx context.Context) error {
-		if resp, err = method(ctx, req); err != nil {
-			return err
-		}
-		if wait.on && wait.max > 0 {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, wait.max)
-			defer cancel()
-		}
-		// The loop needs no pause: the engine itself waits for the verdict, and returns a pending
-		// verdict only when its budget for judging is spent.
-		for wait.on && resp.GetVerdict() == typesv1.Verdict_VERDICT_PENDING && ctx.Err() == nil {
-			again, err := method(ctx, req)
-			if err != nil && ctx.Err() == nil {
-				return err
-			} else if err != nil {
-				break // the step is stored all the same
-			}
-			resp = again
-		}
-		return rejection(resp)
-	})
-	return resp, err
-}
-
-func (m *inProcess) init(ctx context.Context, ic initCall) (*spexv1.StepResponse, error) {
-	resp, err := m.sendInit(ctx, ic)
-	if resp != nil {
-		ic.chain(ctx)
+// exchangeStep passes a step to the engine.
+func (m *inProcess) exchangeStep(ctx context.Context, sc stepCall) (resp *spexv1.StepResponse, err error) {
+	if sc.init != nil {
+		resp, err = callEngine(ctx, m, m.engine.InitInstance, sc.init)
+	} else {
+		resp, err = callEngine(ctx, m, m.engine.Transition, sc.step)
 	}
-	return resp, m.opts.Handler.decide(ctx, ic.event(resp), err)
+	return resp, named(err, sc.request().GetRequestId())
 }
 
-func (m *inProcess) sendInit(ctx context.Context, ic initCall) (*spexv1.StepResponse, error) {
-	resp, err := m.versions.callWithVersion(ic.req.Spec, &ic.req.SpecVersion, &ic.pinned, func() (*spexv1.StepResponse, error) {
-		return callUntilJudged(ctx, m, ic.wait, m.engine.InitInstance, ic.req)
-	})
-	return resp, named(err, ic.req.RequestId)
-}
-
-func (m *inProcess) transition(ctx context.Context, sc stepCall) (*spexv1.StepResponse, error) {
-	chainOf(ctx).linkStep(sc.req)
-	resp, err := m.sendStep(ctx, sc)
-	if resp != nil {
-		sc.chain(ctx)
-	}
-	return resp, m.opts.Handler.decide(ctx, sc.event(resp), err)
-}
-
-func (m *inProcess) sendStep(ctx context.Context, sc stepCall) (*spexv1.StepResponse, error) {
-	resp, err := callUntilJudged(ctx, m, sc.wait, m.engine.Transition, sc.req)
-	return resp, named(err, sc.req.RequestId)
+// launchStep returns false: each call of an engine needs a goroutine.
+func (m *inProcess) launchStep(context.Context, stepCall, func(*spexv1.StepResponse, error)) bool {
+	return false
 }
 
 // anyServerAlive returns true: the engine runs in this process.
@@ -221,22 +184,22 @@ func named(err error, requestID string) error {
 }
 
 func (m *inProcess) Init(ctx context.Context, spec, id string, opts ...InitOption) (*spexv1.StepResponse, error) {
-	return m.init(ctx, m.requests().init(spec, id, opts))
+	return m.record(ctx, m.requests().init(spec, id, opts))
 }
 
 func (m *inProcess) Transition(ctx context.Context, id, action, state string, opts ...StepOption) (*spexv1.StepResponse, error) {
-	return m.transition(ctx, m.requests().step(id, action, state, opts))
+	return m.record(ctx, m.requests().step(id, action, state, opts))
 }
 
 func (m *inProcess) InitAsync(ctx context.Context, spec, id string, opts ...InitOption) error {
 	ic := m.asyncRequests().init(spec, id, opts)
-	m.versions.pin(spec, &ic.req.SpecVersion, &ic.pinned)
-	return m.async.add(ctx, &asyncCall{init: &ic})
+	m.versions.pin(spec, &ic.init.SpecVersion, &ic.pinned)
+	return m.async.add(ctx, ic)
 }
 
 func (m *inProcess) TransitionAsync(ctx context.Context, id, action, state string, opts ...StepOption) error {
 	sc := m.asyncRequests().step(id, action, state, opts)
-	return m.async.add(ctx, &asyncCall{step: &sc})
+	return m.async.add(ctx, sc)
 }
 
 func (m *inProcess) Flush(ctx context.Context) error { return m.async.flush(ctx) }
@@ -262,14 +225,14 @@ func (m *inProcess) Mock(ctx context.Context, spec, id, state string, opts ...Mo
 
 func (m *inProcess) Get(ctx context.Context, id string, opts ...ReadOption) (*spexv1.GetInstanceResponse, error) {
 	r := readOptions(opts)
-	return callEngine(ctx, m, m.engine.GetInstance, &spexv1.GetInstanceRequest{Namespace: m.opts.Namespace, Id: id, Consistency: r.consistency, MinIndex: r.minIndex})
+	return callEngine(ctx, m, m.engine.GetInstance, &spexv1.GetInstanceRequest{Namespace: cmp.Or(r.namespace, m.opts.Namespace), Id: id, Consistency: r.consistency, MinIndex: r.minIndex})
 }
 
 func (m *inProcess) History(ctx context.Context, id string, opts ...ReadOption) iter.Seq2[*spexv1.Step, error] {
 	r := readOptions(opts)
 	return stepsOf(func(token string) (*spexv1.GetHistoryResponse, error) {
 		return callEngine(ctx, m, m.engine.GetHistory, &spexv1.GetHistoryRequest{
-			Namespace: m.opts.Namespace, Id: id, Consistency: r.consistency, MinIndex: r.minIndex,
+			Namespace: cmp.Or(r.namespace, m.opts.Namespace), Id: id, Consistency: r.consistency, MinIndex: r.minIndex,
 			PageSize: r.pageSize, PageToken: token, NewestFirst: r.newestFirst,
 		})
 	})

@@ -80,57 +80,6 @@ var (
 // reasonTransitionTimeout is the code of a judgement about a step that came too late.
 const reasonTransitionTimeout = "TRANSITION_TIMEOUT"
 
-// reasonInfo states how the client handles one reason.
-type reasonInfo struct {
-	sentinel error
-	// retry is set if the same request may succeed later, or at another node.
-	retry bool
-	// stay is set when another node would answer the same, so that only waiting helps.
-	stay bool
-}
-
-// reasons has an entry for every value of typesv1.Reason; a test checks this.
-var reasons = map[typesv1.Reason]reasonInfo{
-	typesv1.Reason_REASON_UNSPECIFIED:                        {sentinel: ErrUnspecified},
-	typesv1.Reason_REASON_INVALID_ARGUMENT:                   {sentinel: ErrInvalidArgument},
-	typesv1.Reason_REASON_LIMIT_EXCEEDED:                     {sentinel: ErrLimitExceeded},
-	typesv1.Reason_REASON_RESERVED_NAME:                      {sentinel: ErrReservedName},
-	typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND:            {sentinel: ErrSpecificationNotFound},
-	typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND:               {sentinel: ErrImplModelNotFound},
-	typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE: {sentinel: ErrInstanceInUse},
-	typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND:      {sentinel: ErrInstanceNotFound},
-	typesv1.Reason_REASON_SEQUENCE_MISMATCH:                  {sentinel: ErrSequenceMismatch},
-	typesv1.Reason_REASON_REQUEST_ID_REUSED:                  {sentinel: ErrRequestIDReused},
-	typesv1.Reason_REASON_OUTCOME_UNKNOWN:                    {sentinel: ErrOutcomeUnknown},
-	typesv1.Reason_REASON_NOT_LEADER:                         {sentinel: ErrNotLeader, retry: true},
-	typesv1.Reason_REASON_NO_LEADER:                          {sentinel: ErrNoLeader, retry: true},
-	typesv1.Reason_REASON_QUEUE_FULL:                         {sentinel: ErrQueueFull, retry: true, stay: true},
-	typesv1.Reason_REASON_MODEL_LIMIT:                        {sentinel: ErrModelLimit},
-	typesv1.Reason_REASON_HELD_LIMIT:                         {sentinel: ErrHeldLimit, retry: true, stay: true},
-	typesv1.Reason_REASON_MODEL_MODE:                         {sentinel: ErrModelMode},
-	typesv1.Reason_REASON_SEAL_ABORTED:                       {sentinel: ErrSealAborted},
-	typesv1.Reason_REASON_WRONG_CLUSTER:                      {sentinel: ErrWrongCluster},
-	typesv1.Reason_REASON_WRONG_TARGET:                       {sentinel: ErrWrongTarget, retry: true},
-	typesv1.Reason_REASON_GROUP_HALTED:                       {sentinel: ErrGroupHalted, retry: true},
-	typesv1.Reason_REASON_UNAVAILABLE:                        {sentinel: ErrUnavailable, retry: true},
-	typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED:        {sentinel: ErrSpecificationNotInstalled, retry: true, stay: true},
-	typesv1.Reason_REASON_FEATURE_LEVEL:                      {sentinel: ErrFeatureLevel},
-	typesv1.Reason_REASON_NODE_CONFLICT:                      {sentinel: ErrNodeConflict},
-	typesv1.Reason_REASON_DESERIALISATION_FAILED:             {sentinel: ErrDeserialisationFailed},
-	typesv1.Reason_REASON_INTERNAL:                           {sentinel: ErrInternal},
-	typesv1.Reason_REASON_UPLOAD_INCOMPLETE:                  {sentinel: ErrUploadIncomplete, retry: true, stay: true},
-	typesv1.Reason_REASON_DEVIATION_NOT_FOUND:                {sentinel: ErrDeviationNotFound},
-	typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT:               {sentinel: ErrModelNotEquivalent},
-	typesv1.Reason_REASON_MODEL_CHANGED:                      {sentinel: ErrModelChanged, retry: true, stay: true},
-	typesv1.Reason_REASON_NODE_NOT_FOUND:                     {sentinel: ErrNodeNotFound},
-	typesv1.Reason_REASON_NODE_REMOVED:                       {sentinel: ErrNodeRemoved},
-	typesv1.Reason_REASON_PLACEMENT_CHANGED:                  {sentinel: ErrPlacementChanged, retry: true, stay: true},
-	typesv1.Reason_REASON_DISK_SPACE:                         {sentinel: ErrDiskSpace},
-	typesv1.Reason_REASON_MEMORY:                             {sentinel: ErrMemory},
-	typesv1.Reason_REASON_UNAUTHENTICATED:                    {sentinel: ErrUnauthenticated},
-	typesv1.Reason_REASON_PERMISSION_DENIED:                  {sentinel: ErrPermissionDenied},
-}
-
 // Error describes a call that failed. It matches the sentinel of its Reason. If the client gave up
 // the call, the error also matches context.DeadlineExceeded or context.Canceled.
 type Error struct {
@@ -186,7 +135,7 @@ func (e *Error) Unwrap() []error { return e.causes }
 // was given up, if the caller repeats it with a context that has not ended.
 func (e *Error) Temporary() bool {
 	if e.Reason != typesv1.Reason_REASON_UNSPECIFIED {
-		return reasons[e.Reason].retry
+		return reasons[e.Reason].fate == retryElsewhere || e.stay()
 	}
 	switch e.Code {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled, codes.Aborted:
@@ -200,7 +149,7 @@ func (e *Error) Temporary() bool {
 func (e *Error) unanswered() bool { return e.Reason == 0 && e.Code == codes.DeadlineExceeded }
 
 // stay reports whether another node would answer the same.
-func (e *Error) stay() bool { return reasons[e.Reason].stay }
+func (e *Error) stay() bool { return reasons[e.Reason].fate == retryHere }
 
 // DeviationError reports that the error policy of the specification rejects the verdict about a
 // step. The step IS stored, and Response describes it. Do not send the step again.

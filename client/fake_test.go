@@ -7,10 +7,12 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
@@ -98,6 +100,10 @@ type fakeCluster struct {
 	// to the clients of the others.
 	old    bool
 	routes *spexv1.Routes
+
+	// id names the cluster. An empty one has no specification.
+	id              string
+	empty, restored bool
 }
 
 func newCluster() *fakeCluster {
@@ -149,6 +155,7 @@ type fakeNode struct {
 	spexv1.UnimplementedSpecificationServiceServer
 	spexv1.UnimplementedModelServiceServer
 	spexv1.UnimplementedClusterServiceServer
+	spexv1.UnimplementedBackupServiceServer
 
 	address string
 	cluster *fakeCluster
@@ -164,6 +171,7 @@ type fakeNode struct {
 	seen   []string      // request ids, in the order of arrival
 	inits  []*spexv1.InitInstanceRequest
 	steps  []*spexv1.TransitionRequest
+	token  []string // of the last Transition
 
 	applySpec  func(*spexv1.ApplySpecificationRequest) // each message of an upload
 	importPart func(*spexv1.ImportModelRequest)
@@ -235,6 +243,7 @@ func newNet(addresses ...string) *fakeNet {
 		spexv1.RegisterSpecificationServiceServer(n.srv, n)
 		spexv1.RegisterModelServiceServer(n.srv, n)
 		spexv1.RegisterClusterServiceServer(n.srv, n)
+		spexv1.RegisterBackupServiceServer(n.srv, n)
 		f.nodes[a] = n
 		go func() { _ = n.srv.Serve(n) }()
 	}
@@ -257,6 +266,15 @@ func (f *fakeNet) stop() {
 		close(n.stopped)
 		n.srv.Stop()
 	}
+}
+
+// linked returns c once the link to its first address is open or refused, so that the first step does not go beside it.
+func linked(c *Client) *Client {
+	if c.pool.configured[0].address != "down:1" {
+		c.links.to(c.pool.configured[0])
+		synctest.Wait()
+	}
+	return c
 }
 
 // client returns a client of the addresses, whose jitter is always one half.
@@ -291,9 +309,9 @@ func (n *fakeNode) InitInstance(_ context.Context, r *spexv1.InitInstanceRequest
 	return resp, err
 }
 
-func (n *fakeNode) Transition(_ context.Context, r *spexv1.TransitionRequest) (resp *spexv1.StepResponse, err error) {
+func (n *fakeNode) Transition(ctx context.Context, r *spexv1.TransitionRequest) (resp *spexv1.StepResponse, err error) {
 	n.mu.Lock()
-	n.steps = append(n.steps, r)
+	n.steps, n.token = append(n.steps, r), metadata.ValueFromIncomingContext(ctx, "authorization")
 	n.mu.Unlock()
 	err = n.handle(r.RequestId, func() { resp = n.cluster.apply(r.RequestId, r.Id, r.Action, r.ToState) })
 	return resp, err
@@ -333,6 +351,9 @@ func (n *fakeNode) TransitionBatch(_ context.Context, r *spexv1.TransitionBatchR
 
 // step applies one step of a batch or stream.
 func (n *fakeNode) step(r *spexv1.TransitionRequest) (*spexv1.TransitionResult, error) {
+	n.mu.Lock()
+	n.steps = append(n.steps, r)
+	n.mu.Unlock()
 	var resp *spexv1.StepResponse
 	err := n.handle(r.RequestId, func() { resp = n.cluster.apply(r.RequestId, r.Id, r.Action, r.ToState) })
 	if err != nil {
@@ -429,6 +450,9 @@ func (n *fakeNode) GetHistory(_ context.Context, r *spexv1.GetHistoryRequest) (*
 }
 
 func (n *fakeNode) ListInstances(_ context.Context, r *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
+	if n.list == nil {
+		return &spexv1.ListInstancesResponse{}, nil
+	}
 	return n.list(r)
 }
 
@@ -445,6 +469,9 @@ func (n *fakeNode) ApplySpecification(s grpc.ClientStreamingServer[spexv1.ApplyS
 	if err := n.handle("", func() {}); err != nil {
 		return err
 	}
+	n.cluster.mu.Lock()
+	n.cluster.empty = false
+	n.cluster.mu.Unlock()
 	return s.SendAndClose(&spexv1.ApplySpecificationResponse{Version: 1, CatalogIndex: 42})
 }
 
@@ -501,8 +528,18 @@ func (n *fakeNode) LearnModel(context.Context, *spexv1.LearnModelRequest) (*spex
 }
 
 func (n *fakeNode) GetVersion(context.Context, *spexv1.GetVersionRequest) (*spexv1.GetVersionResponse, error) {
-	err := n.handle("", func() {})
-	return &spexv1.GetVersionResponse{Version: n.address}, err
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	return &spexv1.GetVersionResponse{Version: n.address, ClusterId: n.cluster.id, Restored: n.cluster.restored}, nil
+}
+
+func (n *fakeNode) ListSpecifications(context.Context, *spexv1.ListSpecificationsRequest) (*spexv1.ListSpecificationsResponse, error) {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	if n.cluster.empty {
+		return &spexv1.ListSpecificationsResponse{}, nil
+	}
+	return &spexv1.ListSpecificationsResponse{Specifications: []*spexv1.SpecificationInfo{{}}}, nil
 }
 
 func (n *fakeNode) ListDeviations(_ context.Context, r *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {

@@ -64,7 +64,7 @@ func (h Handler) decide(ctx context.Context, e Event, err error) error {
 		e.Spec = e.Response.GetSpec()
 	}
 	e.Async, e.Err = isAsync(ctx), err
-	return h(ctx, &e)
+	return h(ctx, new(e)) // a copy, so that e needs no allocation when all is well
 }
 
 // asyncMark is the context key of asynchronous calls. Its value states whether the calls can wait

@@ -1,13 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -19,7 +19,7 @@ type WriteOption interface {
 }
 
 // InitOption is an option of Init.
-type InitOption interface{ applyInit(*initCall) }
+type InitOption interface{ applyInit(*stepCall) }
 
 // StepOption is an option of Transition.
 type StepOption interface{ applyStep(*stepCall) }
@@ -29,52 +29,14 @@ type DeleteOption interface {
 	applyDelete(*spexv1.DeleteInstanceRequest)
 }
 
-// initCall is the request of an Init with the options of the caller.
-type initCall struct {
-	req  *spexv1.InitInstanceRequest
-	wait verdictWait
-	// pinned is set when the manager chose the version of the specification.
-	pinned bool
-}
+type initOption func(*stepCall)
 
-// stepCall is the request of a Transition with the options of the caller.
-type stepCall struct {
-	req  *spexv1.TransitionRequest
-	wait verdictWait
-}
-
-// event returns the Event that describes the call and its response to a Handler.
-func (c initCall) event(resp *spexv1.StepResponse) Event {
-	return Event{Operation: "Init", Spec: c.req.Spec, ID: c.req.Id, State: c.req.InitialState, Response: resp}
-}
-
-func (c stepCall) event(resp *spexv1.StepResponse) Event {
-	return Event{Operation: "Transition", ID: c.req.Id, Action: c.req.Action, State: c.req.ToState, Response: resp}
-}
-
-// chain adds the stored call to the chain of ctx, so that later steps follow from it.
-func (c initCall) chain(ctx context.Context) {
-	chainOf(ctx).add(keyOf(c.req), c.req.RequestId, nil)
-}
-
-func (c stepCall) chain(ctx context.Context) {
-	chainOf(ctx).add(keyOf(c.req), c.req.RequestId, c.req.After)
-}
-
-// verdictWait states whether and how long to wait for a pending verdict.
-type verdictWait struct {
-	on  bool
-	max time.Duration
-}
-
-type initOption func(*initCall)
-
-func (f initOption) applyInit(c *initCall) { f(c) }
+func (f initOption) applyInit(c *stepCall) { f(c) }
 
 type requestIDOption string
 
-func (o requestIDOption) applyInit(c *initCall)                       { c.req.RequestId = string(o) }
-func (o requestIDOption) applyStep(c *stepCall)                       { c.req.RequestId = string(o) }
+func (o requestIDOption) applyInit(c *stepCall)                       { c.init.RequestId = string(o) }
+func (o requestIDOption) applyStep(c *stepCall)                       { c.step.RequestId = string(o) }
 func (o requestIDOption) applyDelete(r *spexv1.DeleteInstanceRequest) { r.RequestId = string(o) }
 
 // WithRequestID sets the request id; without it the client generates a UUIDv7. The cluster
@@ -95,11 +57,11 @@ type StepOrInitOption interface {
 
 type eventTimeOption time.Time
 
-func (o eventTimeOption) applyInit(c *initCall) {
-	c.req.EventTime = timestamppb.New(time.Time(o))
+func (o eventTimeOption) applyInit(c *stepCall) {
+	c.init.EventTime = timestamppb.New(time.Time(o))
 }
 func (o eventTimeOption) applyStep(c *stepCall) {
-	c.req.EventTime = timestamppb.New(time.Time(o))
+	c.step.EventTime = timestamppb.New(time.Time(o))
 }
 
 // WithEventTime sets when the step happened. Spex stores and shows this time, and never uses it
@@ -108,7 +70,7 @@ func WithEventTime(t time.Time) StepOrInitOption { return eventTimeOption(t) }
 
 type verdictWaitOption time.Duration
 
-func (o verdictWaitOption) applyInit(c *initCall) { c.wait = verdictWait{true, time.Duration(o)} }
+func (o verdictWaitOption) applyInit(c *stepCall) { c.wait = verdictWait{true, time.Duration(o)} }
 func (o verdictWaitOption) applyStep(c *stepCall) { c.wait = verdictWait{true, time.Duration(o)} }
 
 // WithVerdictWait makes the call repeat its request, with the same request id, while the
@@ -120,23 +82,23 @@ func WithVerdictWait(max time.Duration) StepOrInitOption { return verdictWaitOpt
 // WithInitialState begins the instance in this state instead of the specification's initial
 // one.
 func WithInitialState(state string) InitOption {
-	return initOption(func(c *initCall) { c.req.InitialState = state })
+	return initOption(func(c *stepCall) { c.init.InitialState = state })
 }
 
 // WithMeta attaches data to the instance, up to 64 keys and 8 KiB.
 func WithMeta(meta map[string]string) InitOption {
-	return initOption(func(c *initCall) { c.req.Meta = meta })
+	return initOption(func(c *stepCall) { c.init.Meta = meta })
 }
 
 // WithSpecVersion begins the instance with this version of the specification instead of the
 // newest.
 func WithSpecVersion(version uint64) InitOption {
-	return initOption(func(c *initCall) { c.req.SpecVersion = version })
+	return initOption(func(c *stepCall) { c.init.SpecVersion = version })
 }
 
 type expectedSeqOption uint64
 
-func (o expectedSeqOption) applyStep(c *stepCall) { c.req.ExpectedSeq = uint64(o) }
+func (o expectedSeqOption) applyStep(c *stepCall) { c.step.ExpectedSeq = uint64(o) }
 
 // WithExpectedSeq makes the cluster refuse the step with ErrSequenceMismatch unless the step
 // gets this sequence number. The initialisation has seq 1, the first step seq 2.
@@ -144,7 +106,7 @@ func WithExpectedSeq(seq uint64) StepOption { return expectedSeqOption(seq) }
 
 type afterOption []string
 
-func (o afterOption) applyStep(c *stepCall) { c.req.After = append(c.req.After, o...) }
+func (o afterOption) applyStep(c *stepCall) { c.step.After = append(c.step.After, o...) }
 
 // WithAfter names the request ids of the steps that this step follows from, up to 16. Other
 // programs may still be sending those steps, or the initialisation. The cluster then stores and
@@ -156,7 +118,7 @@ func WithAfter(requestIDs ...string) StepOption { return afterOption(requestIDs)
 
 type incarnationOption uint64
 
-func (o incarnationOption) applyStep(c *stepCall) { c.req.Incarnation = uint64(o) }
+func (o incarnationOption) applyStep(c *stepCall) { c.step.Incarnation = uint64(o) }
 func (o incarnationOption) applyDelete(r *spexv1.DeleteInstanceRequest) {
 	r.Incarnation = uint64(o)
 }
@@ -174,102 +136,30 @@ func WithIncarnation(incarnation uint64) StepOrDeleteOption { return incarnation
 // Init begins an instance of a specification. When the error policy rejects the verdict about
 // the initialisation, Init returns the response together with a *DeviationError.
 func (c *Client) Init(ctx context.Context, spec, id string, opts ...InitOption) (*spexv1.StepResponse, error) {
-	return c.init(ctx, c.requests().init(spec, id, opts))
+	return c.record(ctx, c.requests().init(spec, id, opts))
 }
 
-func (c *Client) init(ctx context.Context, ic initCall) (*spexv1.StepResponse, error) {
-	resp, err := c.sendInit(ctx, ic)
-	if resp != nil {
-		ic.chain(ctx)
+// completeInit applies the specification of an Init if no server has accepted it yet, and adds to the request what the
+// client knows of the catalog by now. It does nothing for a Transition.
+func (c *Client) completeInit(ctx context.Context, sc stepCall) error {
+	if sc.init == nil {
+		return nil
 	}
-	return resp, c.opts.Handler.decide(ctx, ic.event(resp), err)
-}
-
-// sendInit sends the request of an Init. It does not call the handler.
-func (c *Client) sendInit(ctx context.Context, ic initCall) (*spexv1.StepResponse, error) {
-	ic.req.MinCatalogIndex = max(ic.req.MinCatalogIndex, c.CatalogIndex()) // the index may have grown while an asynchronous call waited
-	if ic.req.SpecVersion == 0 {
-		if err := c.versions.applyOpen(ctx, ic.req.Spec, c.ApplySpecification); err != nil {
-			return nil, err
+	if sc.init.SpecVersion == 0 {
+		if err := c.versions.applyOpen(ctx, sc.init.Spec, c.ApplySpecification); err != nil {
+			return err
 		}
+		c.versions.pin(sc.init.Spec, &sc.init.SpecVersion, new(bool))
 	}
-	return c.versions.callWithVersion(ic.req.Spec, &ic.req.SpecVersion, &ic.pinned, func() (*spexv1.StepResponse, error) {
-		return c.sendUntilJudged(ctx, ic.wait, func(ctx context.Context) (*spexv1.StepResponse, error) {
-			return c.linkedInit(ic.req).do(ctx)
-		})
-	})
+	sc.init.MinCatalogIndex = c.CatalogIndex()
+	return nil
 }
 
 // Transition records a step of an instance: the action, and the state that the instance is in
 // afterwards. When the error policy rejects the verdict, Transition returns the response
 // together with a *DeviationError; the step is stored all the same.
 func (c *Client) Transition(ctx context.Context, id, action, state string, opts ...StepOption) (*spexv1.StepResponse, error) {
-	return c.transition(ctx, c.requests().step(id, action, state, opts))
-}
-
-func (c *Client) transition(ctx context.Context, sc stepCall) (*spexv1.StepResponse, error) {
-	chainOf(ctx).linkStep(sc.req)
-	resp, err := c.sendStep(ctx, sc)
-	if resp != nil {
-		sc.chain(ctx)
-	}
-	return resp, c.opts.Handler.decide(ctx, sc.event(resp), err)
-}
-
-// sendStep sends the request of a Transition. It does not call the handler.
-func (c *Client) sendStep(ctx context.Context, sc stepCall) (*spexv1.StepResponse, error) {
-	return c.sendUntilJudged(ctx, sc.wait, func(ctx context.Context) (*spexv1.StepResponse, error) {
-		return c.linkedStep(sc.req).do(ctx)
-	})
-}
-
-// sendUntilJudged sends a step. When wait is on, it sends the step again while its verdict is
-// pending.
-func (c *Client) sendUntilJudged(ctx context.Context, wait verdictWait, send func(context.Context) (*spexv1.StepResponse, error)) (*spexv1.StepResponse, error) {
-	if wait.on {
-		// The call and all its repetitions share one deadline.
-		if _, ok := ctx.Deadline(); !ok {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, c.opts.Timeout)
-			defer cancel()
-		}
-	}
-	resp, err := send(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if wait.on {
-		if resp, err = c.awaitVerdict(ctx, wait.max, resp, send); err != nil {
-			return resp, err
-		}
-	}
-	return resp, rejection(resp)
-}
-
-// awaitVerdict sends a stored step again until the step has a verdict. The step stays stored
-// whatever happens here, so only a refusal is an error.
-func (c *Client) awaitVerdict(ctx context.Context, max time.Duration, resp *spexv1.StepResponse, send func(context.Context) (*spexv1.StepResponse, error)) (*spexv1.StepResponse, error) {
-	if max > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, max)
-		defer cancel()
-	}
-	for n := 0; resp.GetVerdict() == typesv1.Verdict_VERDICT_PENDING; n++ {
-		sleep(ctx, c.backoff(n))
-		if ctx.Err() != nil {
-			return resp, nil
-		}
-		c.stats.polls.Add(1)
-		again, err := send(ctx)
-		if err != nil {
-			if ctx.Err() != nil {
-				return resp, nil
-			}
-			return resp, err
-		}
-		resp = again
-	}
-	return resp, nil
+	return c.record(ctx, c.requests().step(id, action, state, opts))
 }
 
 // Delete deletes an instance. An instance that does not exist is not an error;
@@ -292,6 +182,8 @@ type readCall struct {
 	minIndex    uint64
 	pageSize    uint32
 	newestFirst bool
+	// namespace replaces that of the manager, for a step that another manager has queued.
+	namespace string
 }
 
 // Stale lets any replica answer from the state that it has, which may be old.
@@ -323,7 +215,7 @@ func readOptions(opts []ReadOption) readCall {
 func (c *Client) Get(ctx context.Context, id string, opts ...ReadOption) (*spexv1.GetInstanceResponse, error) {
 	r := readOptions(opts)
 	req := &spexv1.GetInstanceRequest{
-		Namespace: c.opts.Namespace, Id: id, Consistency: r.consistency, MinIndex: r.minIndex,
+		Namespace: cmp.Or(r.namespace, c.opts.Namespace), Id: id, Consistency: r.consistency, MinIndex: r.minIndex,
 	}
 	return unary(ctx, c, call{name: "GetInstance"}, req, func(ep *endpoint) rpc[spexv1.GetInstanceRequest, spexv1.GetInstanceResponse] {
 		return spexv1.NewInstanceServiceClient(ep.conn).GetInstance
@@ -335,7 +227,7 @@ func (c *Client) Get(ctx context.Context, id string, opts ...ReadOption) (*spexv
 func (c *Client) HistoryPage(ctx context.Context, id, token string, opts ...ReadOption) (*spexv1.GetHistoryResponse, error) {
 	r := readOptions(opts)
 	req := &spexv1.GetHistoryRequest{
-		Namespace: c.opts.Namespace, Id: id, Consistency: r.consistency, MinIndex: r.minIndex,
+		Namespace: cmp.Or(r.namespace, c.opts.Namespace), Id: id, Consistency: r.consistency, MinIndex: r.minIndex,
 		PageSize: r.pageSize, PageToken: token, NewestFirst: r.newestFirst,
 	}
 	return unary(ctx, c, call{name: "GetHistory"}, req, func(ep *endpoint) rpc[spexv1.GetHistoryRequest, spexv1.GetHistoryResponse] {

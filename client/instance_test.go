@@ -111,12 +111,12 @@ func TestRequestFields(t *testing.T) {
 			r.SpecVersion != 3 || r.RequestId != "r1" || !r.EventTime.AsTime().Equal(at) || r.MinCatalogIndex != 42 {
 			t.Errorf("init request %v", r)
 		}
-		sc := stepCall{req: &spexv1.TransitionRequest{}}
+		sc := stepCall{step: &spexv1.TransitionRequest{}}
 		for _, o := range []StepOption{WithExpectedSeq(5), WithIncarnation(6), WithEventTime(at), WithRequestID("r2")} {
 			o.applyStep(&sc)
 		}
-		if sc.req.ExpectedSeq != 5 || sc.req.Incarnation != 6 || !sc.req.EventTime.AsTime().Equal(at) || sc.req.RequestId != "r2" {
-			t.Errorf("step request %v", sc.req)
+		if sc.step.ExpectedSeq != 5 || sc.step.Incarnation != 6 || !sc.step.EventTime.AsTime().Equal(at) || sc.step.RequestId != "r2" {
+			t.Errorf("step request %v", sc.step)
 		}
 		del := &spexv1.DeleteInstanceRequest{}
 		for _, o := range []DeleteOption{WithIncarnation(6), WithRequestID("r3")} {

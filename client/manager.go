@@ -181,30 +181,30 @@ func (r requests) stamped() requests {
 	return r
 }
 
-func (r requests) init(spec, id string, opts []InitOption) initCall {
-	ic := initCall{req: &spexv1.InitInstanceRequest{Namespace: r.namespace, Spec: spec, Id: id, MinCatalogIndex: r.catalogIndex}}
+func (r requests) init(spec, id string, opts []InitOption) stepCall {
+	ic := stepCall{init: &spexv1.InitInstanceRequest{Namespace: r.namespace, Spec: spec, Id: id}}
 	for _, o := range opts {
 		o.applyInit(&ic)
 	}
-	if ic.req.RequestId == "" {
-		ic.req.RequestId = r.newRequestID()
+	if ic.init.RequestId == "" {
+		ic.init.RequestId = r.newRequestID()
 	}
-	if r.stamp && ic.req.EventTime == nil {
-		ic.req.EventTime = timestamppb.Now()
+	if r.stamp && ic.init.EventTime == nil {
+		ic.init.EventTime = timestamppb.Now()
 	}
 	return ic
 }
 
 func (r requests) step(id, action, state string, opts []StepOption) stepCall {
-	sc := stepCall{req: &spexv1.TransitionRequest{Namespace: r.namespace, Id: id, Action: action, ToState: state}}
+	sc := stepCall{step: &spexv1.TransitionRequest{Namespace: r.namespace, Id: id, Action: action, ToState: state}}
 	for _, o := range opts {
 		o.applyStep(&sc)
 	}
-	if sc.req.RequestId == "" {
-		sc.req.RequestId = r.newRequestID()
+	if sc.step.RequestId == "" {
+		sc.step.RequestId = r.newRequestID()
 	}
-	if r.stamp && sc.req.EventTime == nil {
-		sc.req.EventTime = timestamppb.Now()
+	if r.stamp && sc.step.EventTime == nil {
+		sc.step.EventTime = timestamppb.Now()
 	}
 	return sc
 }

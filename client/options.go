@@ -72,6 +72,9 @@ type Options struct {
 	// Token is shown with every call. TokenFile names a file with it, which the client reads again every
 	// second, so that the token can be replaced while the program runs. The client sends a token only over
 	// TLS or to this machine, unless PlainToken is set.
+	//
+	// A client with neither of them and without a certificate reads the environment as the command spex does:
+	// SPEX_TOKEN_FILE, or else SPEX_TOKEN. SPEX_TOKEN_PLAIN=1 sets PlainToken.
 	Token, TokenFile string
 	PlainToken       bool
 	// Dialer opens connections; nil means TCP. The client ignores HTTPS_PROXY. To use a proxy, give a Dialer
@@ -101,7 +104,8 @@ type Options struct {
 	// goroutines call it concurrently.
 	NewRequestID func() string
 	// Logger receives messages about retries and connections (level debug), and about streams that
-	// reconnect (level info). nil means no logging.
+	// reconnect (level info). nil means no logging, except that slog.Default is told when steps wait
+	// for an operator, at most once a minute, and when refused steps are dropped.
 	Logger *slog.Logger
 
 	// random returns a random value in [0, 1), for the jitter and the choice of the first address.
@@ -124,6 +128,7 @@ func (o Options) withDefaults() (Options, error) {
 		}
 	}
 	o.Addresses = addrs
+	o.tokenFromEnvironment()
 	for _, d := range []struct {
 		name  string
 		value *time.Duration

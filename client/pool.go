@@ -20,11 +20,15 @@ import (
 // their addresses from answers.
 const maxLearned = 32
 
+// flowWindow is the window of HTTP/2. Without a fixed one, gRPC measures the connection with a ping for most messages.
+const flowWindow = 4 << 20
+
 // endpoint is one address with its connection, which gRPC opens on first use
 // and reopens when it breaks.
 type endpoint struct {
-	address string
-	conn    *grpc.ClientConn
+	address   string
+	conn      *grpc.ClientConn
+	admission admission
 
 	// probing is the running probe of the node, or nil. hung is set while the node gives no sign of
 	// life. The pool's mu guards both.
@@ -87,6 +91,8 @@ func (p *pool) dial(address string) (*endpoint, error) {
 		// The client does its own retries: they keep the request id and change the node.
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
+		grpc.WithStaticStreamWindowSize(flowWindow),
+		grpc.WithStaticConnWindowSize(flowWindow),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 2, Jitter: 0.5, MaxDelay: 2 * time.Second},
 			MinConnectTimeout: 3 * time.Second,
@@ -116,7 +122,7 @@ func (p *pool) dial(address string) (*endpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: address %q: %w", address, err)
 	}
-	return &endpoint{address: address, conn: conn}, nil
+	return &endpoint{address: address, conn: conn, admission: admission{turn: make(chan struct{}, 1)}}, nil
 }
 
 // pick returns the endpoint for the next attempt.

@@ -46,33 +46,31 @@ type rpc[Req, Resp any] = func(context.Context, *Req, ...grpc.CallOption) (*Resp
 // unary performs a unary call with retries.
 func unary[Req, Resp any](ctx context.Context, c *Client, cl call, req *Req, method func(*endpoint) rpc[Req, Resp]) (*Resp, error) {
 	var resp *Resp
-	send := unaryAttempt(req, method)
-	err := c.do(ctx, cl, func(ctx context.Context, ep *endpoint) (sent bool, err error) {
-		resp, sent, err = send(ctx, ep)
-		return sent, err
+	err := c.do(ctx, cl, func(ctx context.Context, ep *endpoint) (bool, error) {
+		return invoke(req, func(to grpc.CallOption) (err error) {
+			resp, err = method(ep)(ctx, req, to)
+			return err
+		})
 	})
-	return resp, err
+	if err != nil {
+		return nil, err
+	}
+	fill.Message(resp)
+	return resp, nil
 }
 
-// unaryAttempt returns a function that makes a unary call once. sent reports whether the request may
-// have left this process.
-func unaryAttempt[Req, Resp any](req *Req, method func(*endpoint) rpc[Req, Resp]) func(context.Context, *endpoint) (resp *Resp, sent bool, err error) {
-	return func(ctx context.Context, ep *endpoint) (resp *Resp, sent bool, err error) {
-		// gRPC sets the peer when it opens a stream for the call. Without a peer nothing was
-		// sent, and nothing can have been applied.
-		var to peer.Peer
-		resp, err = method(ep)(ctx, req, grpc.Peer(&to))
-		if m, ok := any(req).(proto.Message); ok && status.Code(err) == codes.Internal {
-			if _, bad := proto.Marshal(m); bad != nil { // gRPC opened a stream and sent nothing
-				return nil, false, status.Errorf(codes.InvalidArgument, "the request cannot be sent: %v", bad)
-			}
+// invoke makes a unary call once. sent reports whether the request may have left this process.
+func invoke(req any, send func(grpc.CallOption) error) (sent bool, err error) {
+	// gRPC sets the peer when it opens a stream for the call. Without a peer nothing was
+	// sent, and nothing can have been applied.
+	var to peer.Peer
+	err = send(grpc.Peer(&to))
+	if m, ok := req.(proto.Message); ok && status.Code(err) == codes.Internal {
+		if _, bad := proto.Marshal(m); bad != nil { // gRPC opened a stream and sent nothing
+			return false, status.Errorf(codes.InvalidArgument, "the request cannot be sent: %v", bad)
 		}
-		if err != nil {
-			return nil, to.Addr != nil, err
-		}
-		fill.Message(resp)
-		return resp, true, nil
 	}
+	return err == nil || to.Addr != nil, err
 }
 
 // do runs attempts until one succeeds, one fails for good, or ctx ends. All its errors are
@@ -93,8 +91,11 @@ type progress struct {
 	attempts int
 	// doubt is set once an attempt may have been applied.
 	doubt bool
-	// last is the newest failure with a reason, else the newest failure.
-	last *Error
+	// last is the failure that says most about the cause. reached is its endpoint, if the request got there.
+	last    *Error
+	reached *endpoint
+	// uncounted is set if the first attempt is a part of a request that Stats counts already.
+	uncounted bool
 	// next is the endpoint for the next attempt, nil if the pool chooses it.
 	next *endpoint
 	// follows counts the attempts in a row that went to a leader that an answer had named.
@@ -131,8 +132,9 @@ func (c *Client) failedCall(err error) error {
 }
 
 func (c *Client) countAttempt(p *progress) {
-	p.attempts++
-	c.stats.attempts.Add(1)
+	if p.attempts++; p.attempts > 1 || !p.uncounted {
+		c.stats.attempts.Add(1)
+	}
 	if p.attempts > 1 {
 		c.stats.retries.Add(1)
 	}
@@ -145,7 +147,7 @@ func (c *Client) afterAttempt(ctx context.Context, p *progress, ep *endpoint, se
 		c.async.outage.noteAttempt(nil, isAsync(ctx))
 		return false, nil
 	}
-	e := p.failed(sent, err)
+	e := p.failed(ep, sent, err)
 	c.async.outage.noteAttempt(e, isAsync(ctx))
 	if e.unanswered() {
 		c.pool.leaveUnanswered(ep)
@@ -176,7 +178,7 @@ func (c *Client) afterAttempt(ctx context.Context, p *progress, ep *endpoint, se
 }
 
 // failed records a failed attempt. sent reports whether the request may have left this process.
-func (p *progress) failed(sent bool, err error) *Error {
+func (p *progress) failed(ep *endpoint, sent bool, err error) *Error {
 	e := fromRPC(err)
 	// The request is certain not to have been applied only if the server states so, or if it
 	// was not sent.
@@ -186,8 +188,11 @@ func (p *progress) failed(sent bool, err error) *Error {
 	e.NotApplied = !p.doubt
 	e.RequestID = p.requestID
 	e.Attempts = p.attempts
-	if e.Reason != 0 || p.last == nil || p.last.Reason == 0 {
-		p.last = e
+	// What a node has said explains more than that another node is down.
+	if p.last == nil || p.last.Reason == 0 || e.Reason != 0 && (sent || p.reached == nil || p.reached == ep) {
+		if p.last, p.reached = e, nil; sent {
+			p.reached = ep
+		}
 	}
 	return e
 }
@@ -214,7 +219,8 @@ func (c *Client) tryWatched(ctx context.Context, cl call, ep *endpoint, try atte
 
 // worthRetrying reports whether another attempt may succeed.
 func (c *Client) worthRetrying(ep *endpoint, e *Error) bool {
-	if e.Temporary() {
+	// One address may lead to another cluster while the others are right.
+	if e.Temporary() || e.Is(ErrWrongCluster) && e.Attempts <= len(c.pool.configured) && c.pool.replaceable(ep) {
 		return true
 	}
 	// A learned address that does not serve this API is meant for other callers: a configured
@@ -236,6 +242,8 @@ func (c *Client) gaveUp(ctx context.Context, p *progress) error {
 	cause := ctx.Err()
 	if c.ctx.Err() != nil {
 		cause = ErrClosed
+	} else if context.Cause(ctx) == context.DeadlineExceeded {
+		cause = context.DeadlineExceeded
 	}
 	e := GivenUp(cause, !p.doubt)
 	e.RequestID, e.Attempts = p.requestID, p.attempts
@@ -257,6 +265,13 @@ func (c *Client) backoff(n int) time.Duration {
 	}
 	bound = min(bound, c.opts.BackoffMax)
 	return time.Duration(c.opts.random() * float64(bound))
+}
+
+// pauseForVerdict waits before the n-th request for a pending verdict.
+func (c *Client) pauseForVerdict(ctx context.Context, n int) {
+	if sleep(ctx, c.backoff(n)); ctx.Err() == nil {
+		c.stats.polls.Add(1)
+	}
 }
 
 // sleep waits for d or the end of ctx.

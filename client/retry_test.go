@@ -69,7 +69,7 @@ func TestRetryScenarios(t *testing.T) {
 				if addresses == nil {
 					addresses = []string{"a:1", "b:1"}
 				}
-				c := net.client(t, nil, addresses...)
+				c := linked(net.client(t, nil, addresses...))
 				defer c.Close()
 				resp, err := c.Transition(context.Background(), "order-1", "pay", "paid", WithRequestID("r1"))
 				if tc.want == nil && (err != nil || resp.GetSeq() != 1) {
@@ -191,7 +191,7 @@ func TestGivesUpAtDeadline(t *testing.T) {
 						net.node("a:1").script = append(net.node("a:1").script, tc.script)
 					}
 				}
-				c := net.client(t, nil, address)
+				c := linked(net.client(t, nil, address))
 				defer c.Close()
 				start := time.Now()
 				_, err := c.Transition(ctxIn(t, 5*time.Second), "order-1", "pay", "paid")

@@ -5,6 +5,7 @@ package client
 import (
 	"errors"
 	"io"
+	"os"
 )
 
 // lockFile returns an error. Without a lock, two processes could use the same directory, and would
@@ -12,3 +13,6 @@ import (
 func lockFile(string) (io.Closer, error) {
 	return nil, errors.New("this system has no file locks: leave Async.Dir empty")
 }
+
+// keepOwner has nothing to do on this system.
+func keepOwner(string, os.FileInfo) error { return nil }

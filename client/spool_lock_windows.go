@@ -25,3 +25,6 @@ func lockFile(path string) (io.Closer, error) {
 	}
 	return os.NewFile(uintptr(h), path), nil
 }
+
+// keepOwner has nothing to do on this system.
+func keepOwner(string, os.FileInfo) error { return nil }

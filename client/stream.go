@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -174,13 +175,17 @@ func (s *Stream) enqueue(req *spexv1.TransitionRequest) (first *streamStep, err 
 
 // start sends the first step of an instance.
 func (s *Stream) start(st streamStep) {
-	call := s.c.linkedStep(st.req)
-	call.begun = st.sent
-	call.start(s.ctx, func(resp *spexv1.StepResponse, err error) {
+	if s.c.register() != nil {
+		return // the stream ends with the client
+	}
+	f := s.c.stepFlight(s.ctx, stepCall{step: st.req})
+	f.begun, f.landed = st.sent, func(resp *spexv1.StepResponse, err error) {
+		defer s.c.calls.Done()
 		if next := s.finish(st, resp, err); next != nil {
 			s.start(*next)
 		}
-	})
+	}
+	f.start()
 }
 
 // finish delivers the result of the first step of an instance, and returns the step behind it.
@@ -190,27 +195,24 @@ func (s *Stream) finish(st streamStep, resp *spexv1.StepResponse, err error) (ne
 	if s.ctx.Err() != nil {
 		return nil // a step without a result may or may not be stored
 	}
-	result := &spexv1.TransitionResult{RequestId: st.req.RequestId, Outcome: &spexv1.TransitionResult_Response{Response: resp}}
-	var e *Error
-	if err != nil {
-		if !errors.As(err, &e) {
-			e = &Error{Message: err.Error()}
-		}
-		if e.Reason == 0 && errors.Is(err, context.DeadlineExceeded) {
-			e.Reason = typesv1.Reason_REASON_UNAVAILABLE
-		}
-		result.Outcome = &spexv1.TransitionResult_Error{Error: e.toDetail()}
-	}
-	s.deliverLocked(result)
 	key := keyOf(st.req)
 	rest := s.queues[key][1:]
-	if errors.Is(err, context.DeadlineExceeded) {
+	switch {
+	case err == nil:
+		s.deliverLocked(&spexv1.TransitionResult{RequestId: st.req.RequestId, Outcome: &spexv1.TransitionResult_Response{Response: resp}})
+	case errors.Is(err, context.DeadlineExceeded):
+		d := fromRPC(err).toDetail()
+		reason := cmp.Or(d.Reason, typesv1.Reason_REASON_UNAVAILABLE)
+		d.Reason = reason
+		s.deliverLocked(failedResult(st.req, d))
 		for _, behind := range rest {
-			s.deliverLocked(&spexv1.TransitionResult{RequestId: behind.req.RequestId, Outcome: &spexv1.TransitionResult_Error{Error: &typesv1.ErrorDetail{
-				Reason: e.Reason, NotApplied: true, Message: fmt.Sprintf("not sent, since the step %s before it was given up", st.req.RequestId),
-			}}})
+			s.deliverLocked(failedResult(behind.req, &typesv1.ErrorDetail{
+				Reason: reason, NotApplied: true, Message: fmt.Sprintf("not sent, since the step %s before it was given up", st.req.RequestId),
+			}))
 		}
 		rest = nil
+	default:
+		s.deliverLocked(failedResult(st.req, fromRPC(err).toDetail()))
 	}
 	if len(rest) == 0 {
 		delete(s.queues, key)

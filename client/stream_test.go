@@ -67,7 +67,7 @@ func TestStream(t *testing.T) {
 				defer net.stop()
 				net.old = old
 				net.node("a:1").script, net.node("b:1").script = tc.a, tc.b
-				c := net.client(t, nil, "a:1", "b:1")
+				c := linked(net.client(t, nil, "a:1", "b:1"))
 				defer c.Close()
 				results, err := throughStream(c, steps("x1", "x2", "x3"))
 				if err != nil || len(results) != 3 {
@@ -92,7 +92,7 @@ func TestStreamInstancesAreIndependent(t *testing.T) {
 		net := newNet("a:1")
 		defer net.stop()
 		net.node("a:1").script = []fault{reason(typesv1.Reason_REASON_NO_LEADER)}
-		c := net.client(t, nil, "a:1")
+		c := linked(net.client(t, nil, "a:1"))
 		defer c.Close()
 		ctx := context.Background()
 		s, err := c.Stream(ctx)
@@ -140,7 +140,7 @@ func TestStreamGivesUp(t *testing.T) {
 				for range 10_000 {
 					net.node("a:1").script = append(net.node("a:1").script, tc.fault)
 				}
-				c := net.client(t, nil, "a:1")
+				c := linked(net.client(t, nil, "a:1"))
 				defer c.Close()
 				start := time.Now()
 				results, err := throughStream(c, steps("x1", "x2"))
@@ -167,7 +167,7 @@ func TestStreamGivesUpWithoutAttemptTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newNet("a:1")
 		defer net.stop()
-		c := net.client(t, func(o *Options) { o.AttemptTimeout = -1 }, "a:1")
+		c := linked(net.client(t, func(o *Options) { o.AttemptTimeout = -1 }, "a:1"))
 		defer c.Close()
 		if _, err := throughStream(c, steps("y1")); err != nil { // opens the link
 			t.Fatal(err)
@@ -191,7 +191,7 @@ func TestStreamWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newNet("a:1")
 		defer net.stop()
-		c := net.client(t, nil, "a:1")
+		c := linked(net.client(t, nil, "a:1"))
 		defer c.Close()
 		s, err := c.Stream(context.Background(), WithWindow(2))
 		if err != nil {
@@ -221,7 +221,7 @@ func TestStreamMisuse(t *testing.T) {
 		net := newNet("a:1")
 		defer net.stop()
 		net.node("a:1").script = []fault{hang}
-		c := net.client(t, nil, "a:1")
+		c := linked(net.client(t, nil, "a:1"))
 		defer c.Close()
 		ctx := context.Background()
 		s, err := c.Stream(ctx)
@@ -261,7 +261,7 @@ func TestStreamLastingError(t *testing.T) {
 		defer net.stop()
 		net.old = old
 		net.node("a:1").script = []fault{nil, bare(codes.PermissionDenied)}
-		c := net.client(t, nil, "a:1")
+		c := linked(net.client(t, nil, "a:1"))
 		defer c.Close()
 		results, err := throughStream(c, steps("x1", "x2", "x3"))
 		if err != nil || len(results) != 3 || results[1].GetError().GetMessage() != "bare" || results[2].GetResponse() == nil {
@@ -275,7 +275,7 @@ func TestStreamStepTooLarge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newNet("a:1")
 		defer net.stop()
-		c := net.client(t, func(o *Options) { o.MaxMessageBytes = 1000 }, "a:1")
+		c := linked(net.client(t, func(o *Options) { o.MaxMessageBytes = 1000 }, "a:1"))
 		defer c.Close()
 		batch := steps("x1", "y1", "z1")
 		batch[1].ToState = strings.Repeat("s", 2000)
@@ -296,7 +296,7 @@ func TestClientCloseEndsStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := newNet("a:1")
 		defer net.stop()
-		c := net.client(t, nil, "a:1")
+		c := linked(net.client(t, nil, "a:1"))
 		s, err := c.Stream(context.Background())
 		if err != nil {
 			t.Fatal(err)

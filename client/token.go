@@ -28,6 +28,18 @@ type tokenSource struct {
 	err   error
 }
 
+// tokenFromEnvironment takes the token from the environment, unless the options say who the client is.
+func (o *Options) tokenFromEnvironment() {
+	o.PlainToken = o.PlainToken || os.Getenv("SPEX_TOKEN_PLAIN") == "1"
+	certificate := o.TLSFiles != nil && o.TLSFiles.Cert != "" || o.TLS != nil && (len(o.TLS.Certificates) > 0 || o.TLS.GetClientCertificate != nil)
+	if o.Token != "" || o.TokenFile != "" || certificate {
+		return
+	}
+	if o.TokenFile = os.Getenv("SPEX_TOKEN_FILE"); o.TokenFile == "" {
+		o.Token = os.Getenv("SPEX_TOKEN")
+	}
+}
+
 // tokens returns the source of the token that the options name, nil for none.
 func (o *Options) tokens() (*tokenSource, error) {
 	switch {
@@ -45,6 +57,9 @@ func (o *Options) tokens() (*tokenSource, error) {
 
 // current returns the token. If the file cannot be read, the token that it had before is still used.
 func (s *tokenSource) current() (string, error) {
+	if s == nil {
+		return "", nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.file == "" || !s.read.IsZero() && time.Since(s.read) < tokenFileAge {

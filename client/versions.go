@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -15,19 +16,20 @@ import (
 type versions struct {
 	mu      sync.Mutex // guards the fields below
 	applied map[string]uint64
-	// open has the specifications that must still be applied, by name.
-	open map[string]*typesv1.Specification
+	// open has the specifications that must still be applied, and accepted the others, by name.
+	open, accepted map[string]*typesv1.Specification
 
-	// applying is held while a goroutine applies a specification from open. Meanwhile, other
+	// applying holds an element while a goroutine applies a specification from open. Meanwhile, other
 	// goroutines that need a specification from open wait.
-	applying sync.Mutex
+	applying chan struct{}
 }
 
 // noteApplied records the version in which a specification was applied, or that it must still
 // be applied.
 func (v *versions) noteApplied(s *typesv1.Specification, resp *spexv1.ApplySpecificationResponse, err error) {
 	var e *Error
-	if errors.As(err, &e) && needsRetry(err) {
+	// A program that may not apply its specification, or whose cluster cannot take it, goes on with that of the cluster.
+	if errors.As(err, &e) && needsRetry(err) && !e.Is(ErrPermissionDenied) && !e.Is(ErrFeatureLevel) && !e.Is(ErrInternal) {
 		v.applyLater(s)
 	}
 	if err != nil {
@@ -35,10 +37,8 @@ func (v *versions) noteApplied(s *typesv1.Specification, resp *spexv1.ApplySpeci
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.applied == nil {
-		v.applied = map[string]uint64{}
-	}
-	v.applied[s.GetName()] = resp.GetVersion()
+	v.initLocked()
+	v.applied[s.GetName()], v.accepted[s.GetName()] = resp.GetVersion(), s
 	delete(v.open, s.GetName())
 }
 
@@ -46,11 +46,26 @@ func (v *versions) noteApplied(s *typesv1.Specification, resp *spexv1.ApplySpeci
 func (v *versions) applyLater(s *typesv1.Specification) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.open == nil {
-		v.open = map[string]*typesv1.Specification{}
-	}
+	v.initLocked()
+	delete(v.accepted, s.GetName())
 	delete(v.applied, s.GetName())
 	v.open[s.GetName()] = s
+}
+
+// applyAgain is applyLater for all specifications that were applied: the backup of a new cluster may be older.
+func (v *versions) applyAgain() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	maps.Copy(v.open, v.accepted)
+	clear(v.accepted)
+	clear(v.applied)
+}
+
+func (v *versions) initLocked() {
+	if v.applied == nil {
+		v.applied, v.applying = map[string]uint64{}, make(chan struct{}, 1)
+		v.open, v.accepted = map[string]*typesv1.Specification{}, map[string]*typesv1.Specification{}
+	}
 }
 
 // pin sets the version of a new instance to the applied one, unless the call names a version.
@@ -75,8 +90,12 @@ func (v *versions) applyOpen(ctx context.Context, spec string, apply func(contex
 	if open() == nil {
 		return nil
 	}
-	v.applying.Lock()
-	defer v.applying.Unlock()
+	select {
+	case v.applying <- struct{}{}:
+		defer func() { <-v.applying }()
+	case <-ctx.Done():
+		return GivenUp(ctx.Err(), true)
+	}
 	s := open()
 	if s == nil {
 		return nil

@@ -26,7 +26,10 @@ const statusPatience = 2 * time.Second
 
 // Version returns the release of this node.
 func (n *Node) Version() *spexv1.GetVersionResponse {
-	return &spexv1.GetVersionResponse{Version: n.cfg.Version, FeatureLevel: fsm.FeatureLevel, GoVersion: runtime.Version()}
+	return &spexv1.GetVersionResponse{
+		Version: n.cfg.Version, FeatureLevel: fsm.FeatureLevel, GoVersion: runtime.Version(), ClusterId: n.catalog.machine.Cluster().ID,
+		Restored: n.catalog.machine.Restored().GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE,
+	}
 }
 
 // Status asks every node about its groups and merges the answers. It needs no quorum: it

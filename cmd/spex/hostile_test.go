@@ -251,6 +251,11 @@ var hostileCommands = map[string][]string{
 	"spex token whoami":         {},
 	"spex version":              {"--server"},
 	"spex watch":                {"--limit", "8"},
+
+	"spex refused accept-cluster": {"WAITING"},
+	"spex refused discard":        {"WAITING", "--instance", "a"},
+	"spex refused list":           {"WAITING"},
+	"spex refused send":           {"WAITING"},
 }
 
 // ownWords are the commands that print no text of users: they start or break a cluster of their own, or
@@ -274,6 +279,7 @@ func hostileFiles(t *testing.T) *strings.Replacer {
 		"FILE", write("\x1b[31m.yaml", fmt.Sprintf("name: %s\ninitial_state: %s\ntransitions:\n- {from: %[2]s, action: %[3]s, to: b}\n", q("a"), q(allowed), q(allowed))),
 		"MODEL", write("m.spex", "Elixir.a\nLearning mode: false\nnil --[__initialisation__]-> "+allowed+"\n"),
 		"LOG", write("log.csv", "case,activity\n1,"+allowed+"\n1,\"a\x1b[31m\nFORGED\"\n"),
+		"WAITING", refusedSteps(t, hostile),
 		"DIR", filepath.Join(dir, "out"),
 	)
 }

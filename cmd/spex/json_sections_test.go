@@ -61,6 +61,8 @@ var jsonCommands = []jsonSection{
 	{"cluster settings", "cluster.SettingsJSON", ""},
 	{"cluster upgrade", "cluster.UpgradeJSON", ""},
 	{"recover", "cluster.RecoverJSON", ""},
+	{"refused list, refused send, refused discard", "main.refusedJSON", ""},
+	{"refused accept-cluster", "main.acceptedClusterJSON", ""},
 	{"notify test", "[]notify.TestJSON", "It has one element for each node that was asked."},
 	{"bench", "bench.ResultJSON", ""},
 	{"drill", "drill.ReportJSON", "Points in time that end in `_ms` count from the beginning of the workload."},

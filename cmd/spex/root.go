@@ -48,7 +48,7 @@ func newRootCommand(a *cli.App) *cobra.Command {
 	a.AddFlags(root)
 	addCompletions(a, root)
 	cli.SetHelp(root, offline,
-		cli.CommandGroup{Title: "Check a running system", Names: "spec instance model deviations watch replay"},
+		cli.CommandGroup{Title: "Check a running system", Names: "spec instance model deviations watch replay refused"},
 		cli.CommandGroup{Title: "Check files, without a server", Names: "check diff log lts"},
 		cli.CommandGroup{Title: "Run a cluster", Names: "dev server cluster cert token changes notify backup restore recover"},
 		cli.CommandGroup{Title: "Measure and test a cluster", Names: "bench drill"})
@@ -57,7 +57,7 @@ func newRootCommand(a *cli.App) *cobra.Command {
 
 // offline are the commands that ask no server.
 var offline = []string{"server", "dev", "check", "diff", "log", "lts", "cert", "recover", "spec lint", "spec discover", "token generate", "drill agent",
-	"backup list", "backup verify", "completion"}
+	"backup list", "backup verify", "refused list", "refused discard", "completion"}
 
 // commands returns the top-level commands.
 func commands(a *cli.App) []*cobra.Command {
@@ -66,6 +66,7 @@ func commands(a *cli.App) []*cobra.Command {
 		newInstanceCommand(a),
 		newModelCommand(a),
 		newReplayCommand(a),
+		newRefusedCommand(a),
 		newLogCommand(a),
 		newCheckCommand(a),
 		newDiffCommand(a),

@@ -2,6 +2,8 @@
 //
 //	spex dev                                    # in another terminal, before or after this
 //	go run ./examples/service /tmp/shop-spex    # the directory keeps steps without an answer
+//
+// The directory belongs to one cluster: remove it when you begin anew with an empty one.
 package main
 
 import (

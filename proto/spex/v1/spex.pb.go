@@ -7602,10 +7602,14 @@ func (*GetVersionRequest) Descriptor() ([]byte, []int) {
 }
 
 type GetVersionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	FeatureLevel  uint32                 `protobuf:"varint,2,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
-	GoVersion     string                 `protobuf:"bytes,3,opt,name=go_version,json=goVersion,proto3" json:"go_version,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Version      string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	FeatureLevel uint32                 `protobuf:"varint,2,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	GoVersion    string                 `protobuf:"bytes,3,opt,name=go_version,json=goVersion,proto3" json:"go_version,omitempty"`
+	// The cluster of the node; empty until the node has joined one, and from earlier releases.
+	ClusterId string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// A restore into the cluster is complete: it takes the place of another cluster.
+	Restored      bool `protobuf:"varint,5,opt,name=restored,proto3" json:"restored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7659,6 +7663,20 @@ func (x *GetVersionResponse) GetGoVersion() string {
 		return x.GoVersion
 	}
 	return ""
+}
+
+func (x *GetVersionResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *GetVersionResponse) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
 }
 
 // ClusterSettings limit the past data that the cluster keeps.
@@ -9507,12 +9525,15 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0ereplicas_asked\x18\b \x01(\rR\rreplicasAsked\x12)\n" +
 	"\x10placement_paused\x18x \x01(\bR\x0fplacementPaused\x12*\n" +
 	"\x10awaiting_restore\x18\x82\x01 \x01(\bR\x0fawaitingRestore\"\x13\n" +
-	"\x11GetVersionRequest\"r\n" +
+	"\x11GetVersionRequest\"\xad\x01\n" +
 	"\x12GetVersionResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12#\n" +
 	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\x12\x1d\n" +
 	"\n" +
-	"go_version\x18\x03 \x01(\tR\tgoVersion\"\xc3\x01\n" +
+	"go_version\x18\x03 \x01(\tR\tgoVersion\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x04 \x01(\tR\tclusterId\x12\x1a\n" +
+	"\brestored\x18\x05 \x01(\bR\brestored\"\xc3\x01\n" +
 	"\x0fClusterSettings\x12)\n" +
 	"\x10report_retention\x18n \x01(\x04R\x0freportRetention\x12@\n" +
 	"\x0erequest_window\x18o \x01(\v2\x19.google.protobuf.DurationR\rrequestWindow\x12\x1e\n" +

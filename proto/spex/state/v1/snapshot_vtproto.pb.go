@@ -9,6 +9,7 @@ import (
 	fmt "fmt"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
 	v1 "github.com/spexio/spex/proto/spex/types/v1"
+	proto "google.golang.org/protobuf/proto"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
 )
@@ -19,6 +20,243 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
+
+func (m *MetaEntry) CloneVT() *MetaEntry {
+	if m == nil {
+		return (*MetaEntry)(nil)
+	}
+	r := new(MetaEntry)
+	r.Key = m.Key
+	r.Value = m.Value
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *MetaEntry) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
+func (m *InstanceRecord) CloneVT() *InstanceRecord {
+	if m == nil {
+		return (*InstanceRecord)(nil)
+	}
+	r := new(InstanceRecord)
+	r.Key = m.Key.CloneVT()
+	r.Incarnation = m.Incarnation
+	r.Live = m.Live
+	r.DeletedAt = m.DeletedAt
+	r.Spec = m.Spec.CloneVT()
+	r.Seq = m.Seq
+	r.State = m.State
+	r.CreatedAt = m.CreatedAt
+	r.OffModel = m.OffModel
+	r.Awaiting = m.Awaiting
+	r.InitRequestId = m.InitRequestId
+	r.InitHash = m.InitHash
+	r.EvictedThrough = m.EvictedThrough
+	r.FirstKept = m.FirstKept
+	r.TimedOutSeq = m.TimedOutSeq
+	r.FrontierAnywhere = m.FrontierAnywhere
+	r.FrontierFrom = m.FrontierFrom
+	r.Conformance = m.Conformance
+	if rhs := m.Meta; rhs != nil {
+		tmpContainer := make([]*MetaEntry, len(rhs))
+		for k, v := range rhs {
+			tmpContainer[k] = v.CloneVT()
+		}
+		r.Meta = tmpContainer
+	}
+	if rhs := m.Frontier; rhs != nil {
+		tmpBytes := make([]byte, len(rhs))
+		copy(tmpBytes, rhs)
+		r.Frontier = tmpBytes
+	}
+	if rhs := m.RunViolations; rhs != nil {
+		tmpContainer := make([]*RunViolationRecord, len(rhs))
+		for k, v := range rhs {
+			tmpContainer[k] = v.CloneVT()
+		}
+		r.RunViolations = tmpContainer
+	}
+	if rhs := m.AheadTimes; rhs != nil {
+		tmpContainer := make([]int64, len(rhs))
+		copy(tmpContainer, rhs)
+		r.AheadTimes = tmpContainer
+	}
+	if rhs := m.AheadHashes; rhs != nil {
+		tmpContainer := make([]uint64, len(rhs))
+		copy(tmpContainer, rhs)
+		r.AheadHashes = tmpContainer
+	}
+	if rhs := m.Lost; rhs != nil {
+		tmpContainer := make([]*LostStepRecord, len(rhs))
+		for k, v := range rhs {
+			tmpContainer[k] = v.CloneVT()
+		}
+		r.Lost = tmpContainer
+	}
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *InstanceRecord) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
+func (m *LostStepRecord) CloneVT() *LostStepRecord {
+	if m == nil {
+		return (*LostStepRecord)(nil)
+	}
+	r := new(LostStepRecord)
+	r.RequestId = m.RequestId
+	r.Transition = m.Transition.CloneVT()
+	r.Time = m.Time
+	r.EventTime = m.EventTime
+	r.LostTime = m.LostTime
+	r.Reason = m.Reason
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *LostStepRecord) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
+func (m *RunViolationRecord) CloneVT() *RunViolationRecord {
+	if m == nil {
+		return (*RunViolationRecord)(nil)
+	}
+	r := new(RunViolationRecord)
+	r.Kind = m.Kind
+	r.Seq = m.Seq
+	r.FoundSeq = m.FoundSeq
+	r.Action = m.Action
+	r.Actions = m.Actions
+	r.Anywhere = m.Anywhere
+	r.WhileLearning = m.WhileLearning
+	if rhs := m.Before; rhs != nil {
+		tmpBytes := make([]byte, len(rhs))
+		copy(tmpBytes, rhs)
+		r.Before = tmpBytes
+	}
+	if rhs := m.LastActions; rhs != nil {
+		tmpContainer := make([]string, len(rhs))
+		copy(tmpContainer, rhs)
+		r.LastActions = tmpContainer
+	}
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *RunViolationRecord) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
+func (m *StepRecord) CloneVT() *StepRecord {
+	if m == nil {
+		return (*StepRecord)(nil)
+	}
+	r := new(StepRecord)
+	r.Transition = m.Transition.CloneVT()
+	r.Time = m.Time
+	r.EventTime = m.EventTime
+	r.Verdict = m.Verdict
+	r.Judgement = m.Judgement.CloneVT()
+	r.Origin = m.Origin.CloneVT()
+	r.TimedOut = m.TimedOut
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *StepRecord) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
+func (m *HistoryRecord) CloneVT() *HistoryRecord {
+	if m == nil {
+		return (*HistoryRecord)(nil)
+	}
+	r := new(HistoryRecord)
+	if rhs := m.Steps; rhs != nil {
+		tmpContainer := make([]*StepRecord, len(rhs))
+		for k, v := range rhs {
+			tmpContainer[k] = v.CloneVT()
+		}
+		r.Steps = tmpContainer
+	}
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *HistoryRecord) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
+func (m *SeenRecord) CloneVT() *SeenRecord {
+	if m == nil {
+		return (*SeenRecord)(nil)
+	}
+	r := new(SeenRecord)
+	r.RequestId = m.RequestId
+	r.Hash = m.Hash
+	r.At = m.At
+	r.Kind = m.Kind
+	r.Incarnation = m.Incarnation
+	r.Seq = m.Seq
+	r.FromState = m.FromState
+	r.Verdict = m.Verdict
+	r.Index = m.Index
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *SeenRecord) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
+func (m *WindowRecord) CloneVT() *WindowRecord {
+	if m == nil {
+		return (*WindowRecord)(nil)
+	}
+	r := new(WindowRecord)
+	if rhs := m.Entries; rhs != nil {
+		tmpContainer := make([]*SeenRecord, len(rhs))
+		for k, v := range rhs {
+			tmpContainer[k] = v.CloneVT()
+		}
+		r.Entries = tmpContainer
+	}
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *WindowRecord) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
 
 func (m *MetaEntry) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
