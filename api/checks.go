@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/codec"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/query"
@@ -207,7 +208,7 @@ func (c *checks) eventTime(v **timestamppb.Timestamp) {
 // commandSize checks the size of a whole command. Fields within their own limits cannot make a
 // command too large, but fields that this release does not know can.
 func (c *checks) commandSize(m proto.Message) {
-	if n := proto.Size(m); n > spec.MaxCommandBytes {
+	if n := codec.Size(m); n > spec.MaxCommandBytes {
 		c.add(OverLimit("request", fmt.Sprintf("is %d bytes long, the limit is %d", n, spec.MaxCommandBytes), "send fewer or shorter fields"))
 	}
 }

@@ -26,16 +26,6 @@ func MockCommand(r *spexv1.MockInstanceRequest, version uint64, refused string) 
 	}}}
 }
 
-// StepCommand returns the command for a Transition request. specs are the only specifications whose
-// instances the caller may touch; none means all.
-func StepCommand(r *spexv1.TransitionRequest, specs []string) *statev1.Command {
-	return &statev1.Command{Kind: &statev1.Command_Step{Step: &statev1.Step{
-		Key: &statev1.Key{Namespace: r.GetNamespace(), Id: r.GetId()}, Action: r.GetAction(), ToState: r.GetToState(),
-		RequestId: r.GetRequestId(), ExpectedSeq: r.GetExpectedSeq(), EventTime: UnixNanos(r.GetEventTime()), Incarnation: r.GetIncarnation(), After: r.GetAfter(),
-		Specs: specs,
-	}}}
-}
-
 // DeleteCommand returns the command for a DeleteInstance request.
 func DeleteCommand(r *spexv1.DeleteInstanceRequest) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{

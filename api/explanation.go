@@ -13,9 +13,9 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// explanation returns the field explanation of a step. j is its judgement as the response has it.
-func explanation(o fsm.Outcome, j *typesv1.Judgement) string {
-	return explainOutcome(o, j) + new(originWords).of(o, j)
+// explain returns the field explanation of a step. j is its judgement as the response has it.
+func (w *originWords) explain(o fsm.Outcome, j *typesv1.Judgement) string {
+	return explainOutcome(o, j) + w.of(o, j)
 }
 
 // explainOutcome returns the explanation without the sentence about the origin.

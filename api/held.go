@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/causes"
@@ -44,21 +43,6 @@ func (c *checks) after(r *spexv1.TransitionRequest) {
 	r.After = slices.Compact(r.After)
 }
 
-// CheckStep refuses a step that needs a higher feature level than the cluster has. A cluster that
-// cannot hold steps yet applies them in the order in which they arrive: for such a cluster,
-// CheckStep clears the list of steps that the step follows from (the field after).
-func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
-	if c.FeatureLevel >= levelCauses {
-		return nil
-	}
-	r.After = nil
-	if r.ToState != "" {
-		return nil
-	}
-	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-		"the step %q names no state. That needs feature level %d, and the cluster has level %d: name the state, or upgrade all nodes first", r.Action, levelCauses, c.FeatureLevel)
-}
-
 // Held converts held steps for an answer.
 func Held(steps []*fsm.HeldView) []*spexv1.HeldStep {
 	var list []*spexv1.HeldStep
@@ -66,18 +50,6 @@ func Held(steps []*fsm.HeldView) []*spexv1.HeldStep {
 		list = append(list, held(h))
 	}
 	return list
-}
-
-func held(h *fsm.HeldView) *spexv1.HeldStep {
-	if h == nil {
-		return nil
-	}
-	m := &spexv1.HeldStep{
-		RequestId: h.RequestID, Action: h.Action, ToState: h.State, WaitsFor: h.WaitsFor,
-		Time: timestamppb.New(h.Time), Until: timestamppb.New(h.Until),
-	}
-	m.EventTime = timeOf(h.EventTime)
-	return m
 }
 
 // waitsFor lists the requests that held steps wait for, at most MaxAfter. It leaves out requests

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/filled"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -62,38 +62,15 @@ func TestUnknownFieldsAtAnyDepth(t *testing.T) {
 	refusesUnknown(t, &structpb.Struct{}, func(s *structpb.Struct) error { return checkKnown("maps and oneofs", s) })
 }
 
-// fillField gives a field a value that is not its default.
-func fillField(t *testing.T, m protoreflect.Message, f protoreflect.FieldDescriptor) {
-	t.Helper()
-	if f.Message() != nil && f.Cardinality() != protoreflect.Repeated {
-		fillField(t, m.Mutable(f).Message(), f.Message().Fields().Get(0))
-		return
-	}
-	v, ok := map[protoreflect.Kind]any{
-		protoreflect.StringKind: "x", protoreflect.BoolKind: true, protoreflect.Uint64Kind: uint64(7), protoreflect.Int64Kind: int64(7),
-	}[f.Kind()]
-	switch {
-	case !ok:
-		t.Fatalf("fillField needs a value for %s", f.FullName())
-	case f.IsList():
-		m.Mutable(f).List().Append(protoreflect.ValueOf(v))
-	default:
-		m.Set(f, protoreflect.ValueOf(v))
-	}
-}
-
-// Both encoders list the fields of a step by hand. One that they forget is known, and would be lost all the same.
+// StepCommand lists the fields of a step by hand. One that it forgets is known, and would be lost all the same.
 func TestEveryFieldOfAStepReachesItsCommand(t *testing.T) {
 	empty := &spexv1.TransitionRequest{}
 	fields := empty.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		r, f := &spexv1.TransitionRequest{}, fields.Get(i)
-		fillField(t, r.ProtoReflect(), f)
+		filled.Field(r, f, "x")
 		if proto.Equal(StepCommand(r, nil), StepCommand(empty, nil)) {
 			t.Errorf("StepCommand drops %s", f.Name())
-		}
-		if bytes.Equal(AppendStepCommand(nil, "", r, nil), AppendStepCommand(nil, "", empty, nil)) {
-			t.Errorf("AppendStepCommand drops %s", f.Name())
 		}
 	}
 }
@@ -105,5 +82,23 @@ func BenchmarkCheckKnownStep(b *testing.B) {
 		if err := checkKnownStep(r); err != nil {
 			b.Fatal(err)
 		}
+	}
+}
+
+// The codec of steps takes any bytes for text. In the log, they would halt every replica.
+func TestEveryTextOfAStepMustBeUTF8(t *testing.T) {
+	fields, texts := new(spexv1.TransitionRequest).ProtoReflect().Descriptor().Fields(), 0
+	for i := range fields.Len() {
+		r := &spexv1.TransitionRequest{Id: "i", Action: "a", RequestId: "r"}
+		filled.Field(r, fields.Get(i), "x\xff")
+		_, invalid := proto.Marshal(r)
+		if err := CheckTransition(r, nil); (err == nil) != (invalid == nil) {
+			t.Errorf("%s: the check says %v, and package proto %v", fields.Get(i).Name(), err, invalid)
+		} else if err != nil {
+			texts++
+		}
+	}
+	if texts == 0 {
+		t.Error("no field has text")
 	}
 }

@@ -13,28 +13,6 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// StepResponse is the answer to an init, a mock or a step that the shard has stored.
-func StepResponse(shard uint32, r *fsm.StepResult) *spexv1.StepResponse {
-	m := &spexv1.StepResponse{
-		Namespace: r.Ref.Namespace, Id: r.Ref.ID, Incarnation: r.Ref.Incarnation, Seq: r.Ref.Seq,
-		FromState: r.From, Action: r.Action, State: r.State, Verdict: r.Verdict, Judgement: judgement(r.Judgement),
-		Rejected: r.Rejected, Duplicate: r.Duplicate, OffModel: r.OffModel, RunViolation: r.RunViolation,
-		Spec: r.Spec.Name, SpecVersion: r.Spec.Version, ModelVersion: r.ModelVersion, Shard: shard, Index: r.Index,
-		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin,
-	}
-	m.Explanation = explanation(r.Outcome, m.Judgement)
-	if r.Held != nil {
-		m.Explanation = explainHeld(r.Held)
-	}
-	if c := r.Context; c != nil {
-		m.Meta = c.Meta
-		for _, s := range c.LastSteps {
-			m.LastSteps = append(m.LastSteps, Step(s))
-		}
-	}
-	return m
-}
-
 // Instance describes an instance of the shard for an answer, without its history.
 func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 	m := &spexv1.Instance{
@@ -48,16 +26,6 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 		m.Held, m.HeldSince, m.WaitsFor = uint32(len(v.Held)), timestamppb.New(v.Held[0].Time), waitsFor(v.Held)
 	}
 	return m
-}
-
-// Step converts a step of a history for an answer.
-func Step(s fsm.StepView) *spexv1.Step {
-	j := judgement(s.Judgement)
-	return &spexv1.Step{
-		Seq: s.Seq, FromState: s.From, Action: s.Action, State: s.State, Time: timestamppb.New(s.Time), EventTime: timeOf(s.EventTime),
-		Verdict: s.Verdict, Judgement: j, RunViolation: s.RunViolation, Allowed: s.Allowed,
-		Conformance: s.Conformance, Explanation: explanation(s.Outcome, j), Origin: s.Origin, TimedOut: s.TimedOut,
-	}
 }
 
 // Deviation converts a distinct deviation of one shard for an answer. The function Note adds the
@@ -145,7 +113,7 @@ func ExplainReport(machine *fsm.Shard, r *statev1.ReportRecord, m *spexv1.Report
 	}
 	o, j := machine.Outcome(r)
 	m.Judgement, m.RunViolation, m.Allowed = judgement(j), o.Proof, o.Conformance == conformance.New
-	m.Conformance, m.Explanation = o.Conformance, explanation(o, m.Judgement)
+	m.Conformance, m.Explanation = o.Conformance, new(originWords).explain(o, m.Judgement)
 }
 
 // timeOf converts a time to a timestamp, and the zero time to nil.

@@ -43,23 +43,6 @@ func CheckMock(r *spexv1.MockInstanceRequest, ids RequestIDs) error {
 	return c.err
 }
 
-// CheckTransition checks a Transition request in the same way as CheckInit.
-func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
-	var c checks
-	c.unknownFields(r, checkKnownStep(r))
-	c.namespace(&r.Namespace)
-	c.add(spec.CheckIdentifier("id", r.Id))
-	c.add(spec.CheckAction("action", r.Action))
-	if r.ToState != "" {
-		c.add(spec.CheckState("to_state", r.ToState))
-	}
-	c.eventTime(&r.EventTime)
-	c.commandSize(r)
-	c.requestID(ids, &r.RequestId, false, "")
-	c.after(r)
-	return c.err
-}
-
 // CheckDelete checks a DeleteInstance request in the same way as CheckInit. The request id must be
 // a UUIDv7 unless the request names the incarnation.
 func CheckDelete(r *spexv1.DeleteInstanceRequest, ids RequestIDs) error {

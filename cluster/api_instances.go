@@ -59,8 +59,9 @@ func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(ve
 	if err != nil {
 		return nil, err
 	}
-	if index := req.GetMinCatalogIndex(); index > 0 {
-		if err := n.catalog.group.WaitApplied(ctx, index); err != nil {
+	if req.GetMinCatalogIndex() > n.catalog.machine.Applied() {
+		// The index may be one of the cluster that this one was restored from, and so never come.
+		if err := n.catalog.refresh(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -77,47 +78,6 @@ func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(ve
 			return nil, err
 		}
 	}
-}
-
-// Transitions applies steps, each on the leader of its shard, on all shards concurrently.
-func (n *Node) Transitions(ctx context.Context, steps []*spexv1.TransitionRequest) []*spexv1.TransitionResult {
-	results := make([]*spexv1.TransitionResult, len(steps))
-	byShard := map[uint32][]int{}
-	for i, s := range steps {
-		id, err := n.router.shardOf(s.GetNamespace(), s.GetId())
-		if err == nil {
-			err = api.CheckStep(n.catalog.machine.Cluster(), s)
-		}
-		if err != nil {
-			results[i] = failure(s, err)
-			continue
-		}
-		byShard[id] = append(byShard[id], i)
-	}
-	var work sync.WaitGroup
-	for id, list := range byShard {
-		work.Add(1)
-		go func() {
-			defer work.Done()
-			batch := make([]*spexv1.TransitionRequest, len(list))
-			for k, i := range list {
-				batch[k] = steps[i]
-			}
-			resp, err := n.router.onShard(ctx, id, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Steps{Steps: &peerv1.StepBatch{Steps: batch}}})
-			if err == nil && len(resp.GetSteps().GetResults()) != len(list) {
-				err = fsm.Errorf(typesv1.Reason_REASON_INTERNAL, "the leader of shard %d returned %d results for %d steps", id, len(resp.GetSteps().GetResults()), len(list))
-			}
-			for k, i := range list {
-				if err != nil {
-					results[i] = failure(steps[i], err)
-				} else {
-					results[i] = resp.GetSteps().GetResults()[k]
-				}
-			}
-		}()
-	}
-	work.Wait()
-	return results
 }
 
 // DeleteInstance deletes an instance.

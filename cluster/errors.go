@@ -20,6 +20,17 @@ func inDoubt(err error) error {
 	return &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: fmt.Sprintf("the request may or may not have been applied (%v)"+api.SendAgain, err)}
 }
 
+// maybeApplied returns err for a request of which an earlier part or attempt may have been applied.
+func maybeApplied(err error) error {
+	e := api.ErrorOf(err)
+	if e == nil || !e.NotApplied {
+		return err
+	}
+	open := *e
+	open.NotApplied = false
+	return &open
+}
+
 // inEffect returns the error for a command that was applied, but whose effect this
 // node did not see in time.
 func (n *Node) inEffect(err error) error {

@@ -178,13 +178,12 @@ func (r *reach) findCutOff(ctx context.Context, group uint32) error {
 }
 
 // successor waits until a node other than the one asked leads the group, and returns this new
-// leader. It learns of the new leader from a new hint, or from the answer of the new leader
+// leader. It learns of the new leader from a hint whose term is later than heard, or from the answer of the new leader
 // itself. It returns "" if ctx ends first. Without a replica of the group, a router has no
 // other way to learn that the former leader hangs or was cut off.
-func (r *reach) successor(ctx context.Context, group uint32, asked string) string {
-	heard := r.node.cfg.Hints.Of(group).Term
-	for {
-		if leader := r.node.router.awaitLeader(ctx, group, asked, heard, r.tenths(probePatience)); leader != "" || ctx.Err() != nil {
+func (r *reach) successor(ctx context.Context, group uint32, asked string, heard uint64) string {
+	for waited := usualAnswer; ; waited = 0 {
+		if leader := r.node.router.awaitLeader(ctx, group, asked, heard, r.tenths(probePatience)-waited); leader != "" || ctx.Err() != nil {
 			return leader
 		}
 		voters, _ := r.voters(group)

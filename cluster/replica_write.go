@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/batch"
 	"github.com/spexio/spex/internal/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -24,8 +25,9 @@ func (r *replica) serve(ctx context.Context, req *peerv1.ForwardRequest) (*peerv
 		resp, err := r.serveMock(ctx, req.GetPrincipal(), req.GetRefused(), kind.Mock)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Init{Init: resp}}, err
 	case *peerv1.ForwardRequest_Steps:
-		results, err := r.serveSteps(ctx, req.GetPrincipal(), kind.Steps.GetSteps())
-		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Steps{Steps: &peerv1.StepBatchResult{Results: results}}}, err
+		steps := batch.Of(kind.Steps.GetSteps()...)
+		err := r.serveSteps(ctx, steps, batch.Ignore)
+		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Steps{Steps: &peerv1.StepBatchResult{Results: batch.Results(steps)}}}, err
 	case *peerv1.ForwardRequest_Delete:
 		resp, err := r.serveDelete(ctx, req.GetPrincipal(), kind.Delete)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Delete{Delete: resp}}, err
@@ -144,147 +146,6 @@ func (r *replica) awaitVerdict(ctx context.Context, res *fsm.StepResult) *spexv1
 	ctx, cancel := api.JudgeContext(ctx, r.node.cfg.JudgeBudget)
 	defer cancel()
 	return api.StepResponse(r.id, r.verdicts.Await(ctx, res, r.machine.Answer))
-}
-
-// serveSteps applies steps in waves. A wave has the next step of each instance, and those
-// later steps of the instance that must fail if that step fails.
-func (r *replica) serveSteps(ctx context.Context, principal string, steps []*spexv1.TransitionRequest) ([]*spexv1.TransitionResult, error) {
-	results := make([]*spexv1.TransitionResult, len(steps))
-	failed := map[fsm.Key]*fsm.Error{}
-	judged, cancel := api.JudgeContext(ctx, r.node.cfg.JudgeBudget)
-	defer cancel()
-	for left, first := indices(len(steps)), true; len(left) > 0; first = false {
-		wave, rest := nextWave(steps, left, r.nextSeq, r.node.catalog.writeLevel() >= fsm.LevelBehind)
-		if err := r.applyWave(ctx, principal, steps, wave, results, failed); err != nil {
-			if e := api.ErrorOf(err); e != nil && e.NotApplied && !first {
-				// The waves before this one were applied, so NotApplied would be wrong.
-				part := *e
-				part.NotApplied = false
-				err = &part
-			}
-			return nil, err
-		}
-		left = left[:0]
-		for _, i := range rest {
-			if before := failed[stepKey(steps[i])]; before != nil {
-				// The reason is the same, so that the client retries both steps or
-				// neither.
-				e := fsm.Errorf(before.Reason, "not applied, because an earlier step of the same instance failed: %s", before.Message)
-				e.Shard, e.CurrentSeq = before.Shard, before.CurrentSeq
-				results[i] = failure(steps[i], e)
-				continue
-			}
-			left = append(left, i)
-		}
-	}
-	for i, res := range results {
-		if resp := res.GetResponse(); resp.GetVerdict() == typesv1.Verdict_VERDICT_PENDING && resp.GetHeld() == nil {
-			ref := fsm.StepRef{Key: stepKey(steps[i]), Incarnation: resp.GetIncarnation(), Seq: resp.GetSeq()}
-			done := r.verdicts.Await(judged, &fsm.StepResult{Ref: ref, Verdict: resp.GetVerdict(), Duplicate: resp.GetDuplicate(), Index: resp.GetIndex()}, r.machine.Answer)
-			if done.Verdict != typesv1.Verdict_VERDICT_PENDING {
-				res.Outcome = &spexv1.TransitionResult_Response{Response: api.StepResponse(r.id, done)}
-			}
-		}
-	}
-	return results, nil
-}
-
-func indices(n int) []int {
-	list := make([]int, n)
-	for i := range list {
-		list[i] = i
-	}
-	return list
-}
-
-// nextSeq is the sequence number that the next step of an instance gets, 0 if
-// there is no such instance.
-func (r *replica) nextSeq(key fsm.Key) uint64 {
-	if v, ok := r.machine.Instance(key); ok {
-		return v.Seq + 1
-	}
-	return 0
-}
-
-// nextWave splits the remaining steps into those that can be proposed together, and the
-// rest. A step may join an earlier step of the same instance only if it must fail when the
-// earlier step fails. That holds in two cases:
-//   - The expected sequence numbers of the steps are consecutive, and begin with the
-//     instance's next number or a later one. The later step also names the request of the
-//     earlier one: another client's step may take the place of the earlier step, and then the
-//     later one would have the right number. linked is set if all nodes know such steps.
-//   - The instance has already passed the expected numbers. The shard then applies none of
-//     the steps, and at most finds that they are duplicates.
-//
-// In all other cases, the steps of an instance are proposed one by one. The first step may
-// fail because a step of another client has its number, and then the second step could still
-// succeed.
-func nextWave(steps []*spexv1.TransitionRequest, left []int, nextSeq func(fsm.Key) uint64, linked bool) (wave, rest []int) {
-	type chain struct {
-		last, next uint64
-		closed     bool
-	}
-	chains := map[fsm.Key]*chain{}
-	for _, i := range left {
-		key, want := stepKey(steps[i]), steps[i].GetExpectedSeq()
-		c := chains[key]
-		if c == nil {
-			chains[key] = &chain{last: want}
-			wave = append(wave, i)
-			continue
-		}
-		if c.next == 0 {
-			c.next = max(nextSeq(key), 1)
-		}
-		chained := linked && c.last >= c.next && want == c.last+1
-		past := want != 0 && want < c.next && c.last != 0 && c.last < c.next
-		if c.closed || !chained && !past {
-			c.closed = true
-			rest = append(rest, i)
-			continue
-		}
-		c.last = want
-		wave = append(wave, i)
-	}
-	return wave, rest
-}
-
-func (r *replica) applyWave(ctx context.Context, principal string, steps []*spexv1.TransitionRequest, wave []int, results []*spexv1.TransitionResult, failed map[fsm.Key]*fsm.Error) error {
-	cmds := make([]*statev1.Command, len(wave))
-	last, level := make(map[fsm.Key]*statev1.Step, len(wave)), r.node.catalog.writeLevel()
-	for n, i := range wave {
-		cmds[n] = api.StepCommand(steps[i], callctx.LimitsFrom(ctx).In(steps[i].GetNamespace()))
-		cmds[n].Principal = principal
-		key := stepKey(steps[i])
-		if before := last[key]; before != nil && level >= fsm.LevelBehind {
-			fsm.PutBehind(cmds[n].GetStep(), before, level)
-		}
-		last[key] = cmds[n].GetStep()
-	}
-	applied, err := r.group.ProposeAll(ctx, cmds)
-	if err != nil {
-		// All steps have request ids: on a retry, the steps that were applied return the
-		// same answers.
-		return inDoubt(err)
-	}
-	for n, i := range wave {
-		if e := applied[n].Result.Err; e != nil {
-			failed[stepKey(steps[i])] = e
-			results[i] = failure(steps[i], e)
-			continue
-		}
-		res := applied[n].Result.Value.(*fsm.StepResult)
-		results[i] = &spexv1.TransitionResult{RequestId: steps[i].GetRequestId(), Outcome: &spexv1.TransitionResult_Response{Response: api.StepResponse(r.id, res)}}
-	}
-	return nil
-}
-
-func stepKey(s *spexv1.TransitionRequest) fsm.Key {
-	return fsm.Key{Namespace: s.GetNamespace(), ID: s.GetId()}
-}
-
-func failure(s *spexv1.TransitionRequest, err error) *spexv1.TransitionResult {
-	return &spexv1.TransitionResult{RequestId: s.GetRequestId(), Outcome: &spexv1.TransitionResult_Error{Error: api.ErrorDetail(err)}}
 }
 
 func (r *replica) serveDelete(ctx context.Context, principal string, req *spexv1.DeleteInstanceRequest) (*spexv1.DeleteInstanceResponse, error) {

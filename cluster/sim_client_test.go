@@ -185,7 +185,7 @@ func (c *clients) makeStep(wr *write, now checkedVersion) {
 	}
 }
 
-// submitStep hands a step to its shard as the API does for a step that arrives on a stream of calls.
+// submitStep hands a step to its shard through the deprecated methods.
 func submitStep(ctx context.Context, n *Node, req *spexv1.TransitionRequest) (*spexv1.StepResponse, *fsm.Error) {
 	id, err := n.PlaceStep(req)
 	if err != nil {

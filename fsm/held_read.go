@@ -7,33 +7,6 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// HeldView is a step that is stored and waits for the steps that it follows from.
-type HeldView struct {
-	RequestID string
-	// State is empty when the specification decides where the action leads.
-	Action, State string
-	// WaitsFor has the request ids that have not arrived.
-	WaitsFor []string
-	Time     time.Time
-	// EventTime is zero when the caller gave none.
-	EventTime time.Time
-	// Until is when the hold ends. The step then gets a sequence number even if requests in WaitsFor have not
-	// arrived. But the shard reports the step as lost if the identifier has no instance by then, if the step belongs
-	// to an instance that no longer exists, or if the shard refuses the step.
-	Until time.Time
-}
-
-func (s *Shard) heldView(rec *record, st heldStep) *HeldView {
-	v := &HeldView{
-		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
-		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until),
-	}
-	if at := st.cmd.GetEventTime(); at != 0 {
-		v.EventTime = time.Unix(0, at)
-	}
-	return v
-}
-
 // heldViews lists the held steps of an identifier in the order in which they arrived.
 func (s *Shard) heldViews(rec *record, key Key) []*HeldView {
 	h := s.heldBy(key)

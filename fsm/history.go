@@ -2,24 +2,8 @@ package fsm
 
 import (
 	"github.com/spexio/spex/fsm/chunks"
-	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
-
-// step is one entry of a history. Its position in the history determines its sequence number.
-type step struct {
-	// t points into a transition set of the machine if the model knows the step.
-	t         *model.Transition
-	time      int64
-	eventTime int64
-	verdict   typesv1.Verdict
-	// timedOut is set once the next step has not come in time.
-	timedOut bool
-	// judgement is immutable. It is nil for a step that needed no judgement.
-	judgement *typesv1.Judgement
-	// origin is immutable. It is nil unless an earlier step explains why this one is forbidden.
-	origin *typesv1.Origin
-}
 
 // history has the last steps of an instance. Like chunks, a history value never changes for its readers.
 type history struct {

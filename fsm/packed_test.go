@@ -31,7 +31,7 @@ func TestPacked(t *testing.T) {
 			for range rapid.IntRange(0, maxPacked).Draw(rt, "steps") {
 				r.live.history.append(step{
 					t:    &model.Transition{From: names.Draw(rt, "from"), Action: names.Draw(rt, "action"), To: names.Draw(rt, "to")},
-					time: time.Draw(rt, "time"), eventTime: time.Draw(rt, "event"), verdict: verdict.Draw(rt, "verdict"),
+					time: time.Draw(rt, "time"), given: given{eventTime: time.Draw(rt, "event")}, verdict: verdict.Draw(rt, "verdict"),
 					timedOut: rapid.Bool().Draw(rt, "timed out"), origin: drawOrigin(rt, &r.live.history),
 					judgement: rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
 				}, maxPacked)

@@ -109,7 +109,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	if rec != nil {
 		next.window, next.lost = rec.window, rec.lostFor(sp.key.Name)
 	}
-	res := s.storeStep(next, sp, model.Init(state), request{id: c.GetRequestId(), kind: requests.Init, hash: body.Hash, eventTime: c.GetEventTime()})
+	res := s.storeStep(next, sp, model.Init(state), request{id: c.GetRequestId(), kind: requests.Init, hash: body.Hash, given: given{eventTime: c.GetEventTime()}})
 	if res.Err == nil {
 		s.live++
 		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: inst.spec.Proto(), Step: inst.ref(key).Proto(), State: state})
@@ -192,14 +192,14 @@ func (s *Shard) takeStep(rec *record, c *statev1.Step, body requests.Body, follo
 			return Result{Err: err}
 		}
 	}
-	return s.storeStep(s.records.own(rec), sp, t, request{id: c.GetRequestId(), kind: requests.Step, hash: body.Hash, eventTime: c.GetEventTime(), cause: follows.last, missing: follows.missing})
+	return s.storeStep(s.records.own(rec), sp, t, request{id: c.GetRequestId(), kind: requests.Step, hash: body.Hash, given: givenBy(c), cause: follows.last, missing: follows.missing})
 }
 
 type request struct {
-	id        string
-	kind      requests.Kind
-	hash      uint64
-	eventTime int64
+	id   string
+	kind requests.Kind
+	hash uint64
+	given
 	// cause is the number of the last step that this one follows from, 0 for none.
 	cause uint64
 	// missing has the requests that the step waited for in vain.
@@ -217,7 +217,7 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 	} else if r, err = s.compareWithModel(sp, inst, t, req.cause); err != nil {
 		return Result{Err: err}
 	}
-	r.time, r.eventTime = s.now, req.eventTime
+	r.time, r.given = s.now, req.given
 	s.unschedule(next.key, inst)
 	inst.seq++
 	inst.state = r.t.To

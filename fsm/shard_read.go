@@ -45,24 +45,6 @@ type InstanceView struct {
 	spec     *specState
 }
 
-// StepView is one step of a history.
-type StepView struct {
-	Seq                 uint64
-	From, Action, State string
-	Time                time.Time
-	// EventTime is zero when the caller gave none.
-	EventTime time.Time
-	Outcome
-	// TimedOut is set if the next step did not come in time.
-	TimedOut  bool
-	Verdict   typesv1.Verdict
-	Judgement *typesv1.Judgement
-	// RunViolation is set when the step proves that the run of the instance violates the specification.
-	RunViolation *typesv1.RunViolation
-	// Allowed is set when the model did not know the step, but the specification allows it.
-	Allowed bool
-}
-
 func (s *Shard) viewOf(r *record) *InstanceView {
 	in := r.live
 	v := &InstanceView{
@@ -98,19 +80,6 @@ func (in *instance) updatedAt() int64 {
 		return in.history.at(in.seq).time
 	}
 	return in.createdAt
-}
-
-// Step returns the step with the sequence number, if it is kept.
-func (v *InstanceView) Step(seq uint64) (StepView, bool) {
-	if !v.history.has(seq) {
-		return StepView{}, false
-	}
-	st := v.history.at(seq)
-	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
-	s.Outcome, s.Judgement = v.spec.outcomeAt(&v.history, v.trail, seq)
-	s.RunViolation, s.Allowed = v.spec.message(v.trail.provedBy(seq)), s.Conformance == conformance.New
-	s.EventTime = eventTime(st.eventTime)
-	return s, true
 }
 
 // eventTime converts an event time, of which 0 means that there is none.

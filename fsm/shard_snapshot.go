@@ -163,8 +163,7 @@ func (h history) records(emit func(*statev1.Record) error) error {
 	for seq := h.first; seq < end; {
 		run := &statev1.HistoryRecord{}
 		for ; seq < end && len(run.Steps) < recordRun; seq++ {
-			st := h.at(seq)
-			run.Steps = append(run.Steps, &statev1.StepRecord{Transition: transitionProto(*st.t), Time: st.time, EventTime: st.eventTime, Verdict: st.verdict, Judgement: st.judgement, Origin: st.origin, TimedOut: st.timedOut})
+			run.Steps = append(run.Steps, h.at(seq).record())
 		}
 		if err := emit(&statev1.Record{Kind: &statev1.Record_History{History: run}}); err != nil {
 			return err

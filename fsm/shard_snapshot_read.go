@@ -10,12 +10,13 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // Restore replaces the state by that of a snapshot. If Restore returns an error, it has not changed the state.
 func (s *Shard) Restore(r io.Reader) error {
-	next := &shardRestore{Shard: NewShard(), strings: map[string]string{}}
+	next := &shardRestore{Shard: NewShard()}
 	if err := snapshot.Read(r, next.decode); err != nil {
 		return fmt.Errorf("restore shard: %w", err)
 	}
@@ -42,21 +43,10 @@ type shardRestore struct {
 	merge bool
 	spec  *specState
 	rec   *record
-	// packed is the last record, if the shard has packed it.
-	packed *record
-	// strings has the strings that instances share. steps and seen are buffers.
-	strings map[string]string
-	steps   []step
-	seen    []requests.Request
 }
 
 // decode restores an encoded record.
-func (b *shardRestore) decode(raw []byte) error {
-	if done, err := b.quick(raw); done {
-		return err
-	}
-	return snapshot.Decode(raw, b.apply)
-}
+func (b *shardRestore) decode(raw []byte) error { return snapshot.Decode(raw, b.apply) }
 
 // flush stores the current record, which is complete now. It checks the conditions that Apply relies on: a
 // replica must not begin with a state at which it would stop later.
@@ -85,9 +75,6 @@ func (b *shardRestore) flush() error {
 	}
 	b.live++
 	b.schedule(r.key, r.live)
-	if r.slot == nil {
-		b.packed = r
-	}
 	return nil
 }
 
@@ -256,29 +243,34 @@ func (b *shardRestore) restoreHistory(h *statev1.HistoryRecord) error {
 	}
 	in := b.rec.live
 	spec := b.Shard.spec(in.spec)
+	in.history.steps.Grow(len(h.GetSteps()))
 	for _, st := range h.GetSteps() {
-		t := transitionOf(st.GetTransition())
-		next := step{t: &t, time: st.GetTime(), eventTime: st.GetEventTime(), verdict: st.GetVerdict(), judgement: st.GetJudgement(), origin: st.GetOrigin(), timedOut: st.GetTimedOut()}
+		next := restoreStep(st, spec.shared(transitionOf(st.GetTransition())))
 		if seq := next.origin.GetSeq(); next.origin != nil && seq >= in.history.first && !in.history.has(seq) {
 			return fmt.Errorf("a step of the instance %q has the origin %d, which is no earlier step", b.rec.key.ID, seq)
-		}
-		// Share the strings with the model again, as Apply did.
-		if spec != nil {
-			if v, ok := spec.model.Get(t); ok {
-				next.t = &v.Transition
-			} else if v, ok := spec.learned.Get(t); ok {
-				next.t = &v.Transition
-			}
 		}
 		in.history.append(next, in.history.len()+1)
 	}
 	return nil
 }
 
+// shared returns a transition that shares its memory with the model if it can, as it did after Apply. p may be nil.
+func (p *specState) shared(t model.Transition) *model.Transition {
+	if p != nil {
+		if v, ok := p.model.Get(t); ok {
+			return &v.Transition
+		} else if v, ok := p.learned.Get(t); ok {
+			return &v.Transition
+		}
+	}
+	return new(t)
+}
+
 func (b *shardRestore) restoreWindow(w *statev1.WindowRecord) error {
 	if b.rec == nil {
 		return fmt.Errorf("a request window comes before its identifier")
 	}
+	b.rec.window.Grow(len(w.GetEntries()))
 	for _, e := range w.GetEntries() {
 		index := e.GetIndex()
 		if b.merge { // the old one is of another log

@@ -63,10 +63,6 @@ func PutBehind(step, before *statev1.Step, level uint32) {
 	}
 }
 
-func stepHash(c *statev1.Step, time string) uint64 {
-	return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time)
-}
-
 func (s *Shard) initBody(c *statev1.InitInstance) requests.Body {
 	// The version is left out: the node that receives the request fills it in, and a retry may get a newer one.
 	return s.bodyOf(c.GetEventTime(), func(time string) uint64 {

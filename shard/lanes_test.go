@@ -28,7 +28,7 @@ func TestQueueTakesTurns(t *testing.T) {
 			if rapid.Bool().Draw(rt, "add") {
 				caller := rapid.SampledFrom([]string{"", "a", "b", "c", "d", "e"}).Draw(rt, "caller")
 				commands := commandsOf(added[caller], rapid.SampledFrom([]int{1, 2, 90}).Draw(rt, "commands"), rapid.SampledFrom([]int{1, 300}).Draw(rt, "size"))
-				if room, err := q.add(&call{caller: caller, outcomes: func(int, []Applied) {}}, commands); err == nil && room {
+				if room, err := q.add(&call{caller: caller}, commands); err == nil && room {
 					added[caller] += len(commands)
 				}
 				continue

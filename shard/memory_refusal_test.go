@@ -19,7 +19,7 @@ func TestAGroupWithoutMemoryRefusesNewInstances(t *testing.T) {
 			e, ok := err.(*fsm.Error)
 			return ok && e.Reason == typesv1.Reason_REASON_MEMORY && e.NotApplied && strings.Contains(e.Message, "no memory")
 		}
-		data, err := g.encodeCommand(put("v"))
+		data, err := g.encodeCommand(nil, put("v"))
 		if err != nil {
 			t.Fatal(err)
 		}

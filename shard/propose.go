@@ -53,32 +53,13 @@ func (g *Group) ProposeAll(ctx context.Context, cmds []*statev1.Command) ([]Appl
 	if len(cmds) == 0 {
 		return nil, nil
 	}
-	commands := make([][]byte, len(cmds))
-	for i, cmd := range cmds {
-		// Each caller encodes its own commands here, so that the single proposer does not
-		// have to encode the commands of all callers.
-		data, err := g.encodeCommand(cmd)
-		if err != nil {
-			return nil, err
-		}
-		commands[i] = data
-	}
-	if err := g.mayPropose(ctx); err != nil {
-		return nil, err
-	}
-	if err := g.mayGrow(cmds); err != nil {
-		return nil, err
-	}
-	if err := g.mayBegin(cmds); err != nil {
-		return nil, err
-	}
 	var began time.Time
 	entries := callctx.EntriesFrom(ctx)
 	if entries != nil {
 		began = time.Now()
 	}
-	c := &call{caller: callctx.Caller(ctx), done: make(chan struct{}), results: make([]Applied, len(cmds)), left: len(cmds)}
-	if err := g.enqueue(c, commands); err != nil {
+	c, err := g.admit(ctx, cmds)
+	if err != nil {
 		return nil, err
 	}
 	select {
@@ -98,6 +79,34 @@ func (g *Group) ProposeAll(ctx context.Context, cmds []*statev1.Command) ([]Appl
 		entries.Add(c.results[len(c.results)-1].Times.Since(began))
 	}
 	return c.results, callError(c)
+}
+
+// usualCommandBytes is enough for most steps, so that the commands of a call share one allocation.
+const usualCommandBytes = 160
+
+// admit checks commands and queues them, all or none.
+func (g *Group) admit(ctx context.Context, cmds []*statev1.Command) (*call, error) {
+	commands, data := make([][]byte, len(cmds)), make([]byte, 0, usualCommandBytes*len(cmds))
+	for i, cmd := range cmds {
+		// Each caller encodes its own commands here, so that the single proposer does not
+		// have to encode the commands of all callers.
+		encoded, err := g.encodeCommand(data, cmd)
+		if err != nil {
+			return nil, err
+		}
+		commands[i], data = encoded, encoded[len(encoded):]
+	}
+	if err := g.mayPropose(ctx); err != nil {
+		return nil, err
+	}
+	if err := g.mayGrow(cmds); err != nil {
+		return nil, err
+	}
+	if err := g.mayBegin(cmds); err != nil {
+		return nil, err
+	}
+	c := &call{caller: callctx.Caller(ctx), done: make(chan struct{}), results: make([]Applied, len(cmds)), left: len(cmds)}
+	return c, g.enqueue(c, commands)
 }
 
 // enqueue adds the commands of a call to the queue, all or none.
@@ -148,9 +157,9 @@ func (g *Group) mayPropose(ctx context.Context) error {
 }
 
 // encodeCommand returns the wire form of a command, or an error if the command is larger
-// than its limit.
-func (g *Group) encodeCommand(cmd *statev1.Command) ([]byte, error) {
-	data, err := proto.Marshal(cmd)
+// than its limit. It uses the capacity of the empty slice room.
+func (g *Group) encodeCommand(room []byte, cmd *statev1.Command) ([]byte, error) {
+	data, err := proto.MarshalOptions{}.MarshalAppend(room, cmd)
 	if err != nil {
 		return nil, g.newError(typesv1.Reason_REASON_INVALID_ARGUMENT, true, "the command cannot be encoded: %v", err)
 	}

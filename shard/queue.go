@@ -7,13 +7,11 @@ import (
 	"github.com/spexio/spex/internal/signal"
 )
 
-// call is one call of Propose, ProposeAll or Submit. The queue's mutex guards all fields
-// except caller, done and outcomes. After done is closed, the fields no longer change.
+// call is one call of Propose or ProposeAll. The queue's mutex guards all fields
+// except caller and done. After done is closed, the fields no longer change.
 type call struct {
 	// caller takes turns with others; it is empty for the node itself.
 	caller string
-	// outcomes is set for a call of Submit, which uses none of the fields below it.
-	outcomes Outcomes
 
 	done    chan struct{}
 	results []Applied
@@ -88,20 +86,9 @@ func (q *queue) length() int {
 // same order. The caller must not hold the mutex.
 func (q *queue) resolve(batch []item, outcomes []Applied) {
 	q.mu.Lock()
+	defer q.mu.Unlock()
 	for i, it := range batch {
-		if it.call.outcomes == nil {
-			it.call.settle(it.pos, outcomes[i])
-		}
-	}
-	q.mu.Unlock()
-	// Consecutive commands of one call of Submit get their outcomes together.
-	for i := 0; i < len(batch); {
-		c, first := batch[i].call, i
-		for i++; i < len(batch) && batch[i].call == c; i++ {
-		}
-		if c.outcomes != nil {
-			c.outcomes(batch[first].pos, outcomes[first:i:i])
-		}
+		it.call.settle(it.pos, outcomes[i])
 	}
 }
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 	"sync"
-	"sync/atomic"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/timers"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/signal"
 	"github.com/spexio/spex/model"
@@ -36,16 +36,13 @@ type engine struct {
 	stop, stopped chan struct{}
 	closing       sync.Once
 	closeErr      error
-	// timers wakes the goroutine that waits for deadlines.
-	timers chan struct{}
+	timers        *timers.Timers
 	// identity distinguishes the reports of this directory from the reports of other
 	// directories.
 	identity identity
 	// reported wakes the watches, and broken is closed when the engine has failed.
 	reported signal.Broadcast
 	broken   chan struct{}
-	// nextDue is when the timers check the deadlines again, in Unix nanoseconds.
-	nextDue atomic.Int64
 	// tasks counts judgements, the timers and a snapshot that is being written.
 	tasks sync.WaitGroup
 
@@ -77,11 +74,12 @@ type engine struct {
 func newEngine(ctx context.Context, opts Options, st storage) (*engine, error) {
 	e := &engine{
 		opts: opts, storage: st, catalog: fsm.NewCatalog(), shard: fsm.NewShard(),
-		jobs: make(chan *job), stop: make(chan struct{}), stopped: make(chan struct{}), timers: make(chan struct{}, 1), broken: make(chan struct{}),
+		jobs: make(chan *job), stop: make(chan struct{}), stopped: make(chan struct{}), broken: make(chan struct{}),
 		snapshotting: make(chan struct{}, 1), cache: model.NewCache[api.ModelKey, uint64](model.CacheLimits{}),
 		judging: map[fsm.StepRef]bool{}, turns: map[fsm.SpecKey]chan struct{}{},
 	}
 	e.verdicts.Stop = e.stop
+	e.timers = e.newTimers()
 	e.reader = &api.Reader{ID: shardID, Machine: e.shard, Queries: &query.Cache{}, Now: e.clock}
 	last, err := st.load(e.restore, func(index uint64, to target, entry []byte) error {
 		if err := ctx.Err(); err != nil {
@@ -108,7 +106,7 @@ func newEngine(ctx context.Context, opts Options, st storage) (*engine, error) {
 		defer close(e.stopped)
 		e.loop()
 	}()
-	e.tasks.Go(e.runTimers)
+	e.tasks.Go(e.runChores)
 	e.judgeRest()
 	e.judgeTogether()
 	return e, nil
@@ -205,11 +203,8 @@ func (e *engine) settle(results []fsm.Result) {
 			e.opts.Logger.Error("could not update the models after the latest steps; the manager will try again", "error", err)
 		}
 	}
-	if at, ok := e.shard.Soonest(); ok && at.UnixNano() < e.nextDue.Load() {
-		select {
-		case e.timers <- struct{}{}:
-		default:
-		}
+	if at, ok := e.shard.Soonest(); ok {
+		e.timers.Changed(at)
 	}
 	e.maybeSnapshot()
 }

@@ -74,7 +74,7 @@ func TestOldVersionsRetire(t *testing.T) {
 		for n := 2; n <= 6; n++ {
 			must(m.ApplySpecification(ctx, version(n)))(t)
 		}
-		time.Sleep(5 * timerCheck)
+		time.Sleep(5 * choresEvery)
 		if got := fmt.Sprint(known()); got != "[1 5 6]" {
 			t.Fatalf("kept are the versions %v", got)
 		}
@@ -88,7 +88,7 @@ func TestOldVersionsRetire(t *testing.T) {
 		}
 		time.Sleep(6 * time.Minute)
 		must(m.Init(ctx, "point", "other"))(t) // the time of the log advances only with its entries
-		time.Sleep(5 * timerCheck)
+		time.Sleep(5 * choresEvery)
 		if got := fmt.Sprint(known()); got != "[5 6]" {
 			t.Fatalf("without anything the versions are %v", got)
 		}

@@ -1,9 +1,10 @@
-// Package decode decodes frequent messages of logs and snapshots directly from their bytes, without reflection. It leaves
-// every message that this build would have written differently to the generated code.
+// Package decode decodes the entries of a log with little garbage. It leaves every entry that this build would have written
+// differently to package proto.
 package decode
 
 import (
-	"github.com/cespare/xxhash/v2"
+	"unicode/utf8"
+
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
@@ -15,25 +16,18 @@ import (
 const (
 	entryCommand = 3<<3 | uint64(protowire.BytesType)
 	commandStep  = 21<<3 | uint64(protowire.BytesType)
-	stepBehind   = 210<<3 | uint64(protowire.BytesType)
 )
 
-const (
-	// maxReused bounds the steps whose messages a decoder keeps for the next entry.
-	maxReused = 256
-	// maxNames is how many strings a decoder remembers, and maxNameBytes how long these may be.
-	maxNames     = 512
-	maxNameBytes = 256
-)
+// maxReused bounds the steps whose messages a decoder keeps for the next entry.
+const maxReused = 1024
 
-// Decoder decodes the entries of one machine, one after another. Most commands in a log are steps. A decoder decodes them
-// directly, and without new messages. It leaves every other command to the generated code, and also the steps with rare
-// fields.
+// Decoder decodes the entries of one machine, one after another. Most commands in a log are steps, for which it uses the
+// messages of earlier entries again.
 type Decoder struct {
 	entry statev1.Entry
 	steps []stepMessages
-	// names has strings of earlier entries, each at the place that its hash determines.
-	names [maxNames]string
+	// principal is that of the last step.
+	principal string
 }
 
 // stepMessages has all messages of a command with a step.
@@ -99,9 +93,12 @@ func (d *Decoder) step(raw []byte, m *stepMessages) (ok bool) {
 	for f.Next() {
 		switch f.Tag {
 		case Bytes1:
-			m.command.Principal, ok = d.name(f.Bytes)
+			if d.principal != string(f.Bytes) {
+				d.principal = string(f.Bytes)
+			}
+			m.command.Principal, ok = d.principal, utf8.Valid(f.Bytes)
 		case commandStep:
-			found, ok = true, d.stepBody(f.Bytes, m)
+			found, ok = true, m.decode(f.Bytes)
 		default:
 			return false
 		}
@@ -112,67 +109,22 @@ func (d *Decoder) step(raw []byte, m *stepMessages) (ok bool) {
 	return found && !f.Bad
 }
 
-func (d *Decoder) stepBody(raw []byte, m *stepMessages) (ok bool) {
-	f := Fields{Data: raw}
-	for f.Next() {
-		ok = true
-		switch f.Tag {
-		case Bytes1:
-			m.step.Key, ok = &m.key, d.key(f.Bytes, &m.key)
-		case Bytes2:
-			m.step.Action, ok = d.name(f.Bytes)
-		case Bytes3:
-			m.step.ToState, ok = d.name(f.Bytes)
-		case 4<<3 | uint64(protowire.BytesType):
-			m.step.RequestId, ok = Text(f.Bytes) // no other request has the same
-		case 5<<3 | Number:
-			m.step.ExpectedSeq = f.Value
-		case 6<<3 | Number:
-			m.step.EventTime = int64(f.Value)
-		case 7<<3 | Number:
-			m.step.Incarnation = f.Value
-		case 230<<3 | Number:
-			m.step.BehindHash = f.Value
-		case stepBehind:
-			m.step.Behind, ok = Text(f.Bytes)
-		default:
-			return false
-		}
-		if !ok {
-			return false
-		}
-	}
-	return !f.Bad
+// decode decodes a step, and reports whether it is a usual one, valid and known in full.
+func (m *stepMessages) decode(raw []byte) bool {
+	m.step.Key = &m.key
+	return allText(raw) && m.step.UnmarshalVT(raw) == nil && len(m.step.After) == 0 &&
+		m.key.Id != "" && utf8.ValidString(m.key.Id) && utf8.ValidString(m.key.Namespace) &&
+		len(m.step.ProtoReflect().GetUnknown()) == 0 && len(m.key.ProtoReflect().GetUnknown()) == 0
 }
 
-func (d *Decoder) key(raw []byte, key *statev1.Key) (ok bool) {
+// allText reports whether the strings of a step are UTF-8, which UnmarshalVT does not check.
+func allText(raw []byte) bool {
 	f := Fields{Data: raw}
 	for f.Next() {
-		switch f.Tag {
-		case Bytes1:
-			key.Namespace, ok = d.name(f.Bytes)
-		case Bytes2:
-			key.Id, ok = d.name(f.Bytes)
-		default:
+		if f.Tag&7 != Number && !utf8.Valid(f.Bytes) || f.Tag>>3 > uint64(protowire.MaxValidNumber) {
 			return false
 		}
-		if !ok {
-			return false
-		}
+		f.Repeated = f.Tag
 	}
 	return !f.Bad
-}
-
-// name returns the bytes as a string, which it shares with earlier entries if it remembers the string. It returns
-// false if the bytes are not valid in a message.
-func (d *Decoder) name(raw []byte) (string, bool) {
-	place := &d.names[xxhash.Sum64(raw)%maxNames]
-	if *place == string(raw) { // the compiler does not allocate this string
-		return *place, true
-	}
-	s, ok := Text(raw)
-	if ok && len(s) <= maxNameBytes {
-		*place = s
-	}
-	return s, ok
 }

@@ -15,7 +15,6 @@ import (
 	"io"
 
 	"github.com/cespare/xxhash/v2"
-	"google.golang.org/protobuf/proto"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -59,8 +58,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	var records uint64
 	var buf []byte
 	err := v.records(func(r *statev1.Record) (err error) {
-		buf = buf[:0]
-		if buf, err = (proto.MarshalOptions{Deterministic: true}).MarshalAppend(buf, r); err != nil {
+		if buf, err = appendRecord(buf[:0], r); err != nil {
 			return err
 		}
 		var length [binary.MaxVarintLen64]byte
@@ -101,8 +99,8 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 
 // Decode decodes a record and passes it to apply.
 func Decode(raw []byte, apply func(*statev1.Record) error) error {
-	rec := &statev1.Record{}
-	if err := proto.Unmarshal(raw, rec); err != nil {
+	rec, err := decodeRecord(raw)
+	if err != nil {
 		return err
 	}
 	if rec.GetKind() == nil {

@@ -20,18 +20,18 @@ type Raw struct {
 }
 
 // Codec is the codec of protobuf, which also takes messages of type *Raw.
-var Codec encoding.CodecV2 = codec{encoding.GetCodecV2(proto.Name)}
+var Codec encoding.CodecV2 = rawCodec{encoding.GetCodecV2(proto.Name)}
 
-type codec struct{ encoding.CodecV2 }
+type rawCodec struct{ encoding.CodecV2 }
 
-func (c codec) Marshal(v any) (mem.BufferSlice, error) {
+func (c rawCodec) Marshal(v any) (mem.BufferSlice, error) {
 	if r, ok := v.(*Raw); ok {
 		return mem.BufferSlice{mem.NewBuffer(&r.Data, pool{})}, nil
 	}
 	return c.CodecV2.Marshal(v)
 }
 
-func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
+func (c rawCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	if r, ok := v.(*Raw); ok {
 		r.Data = data.Materialize()
 		return nil

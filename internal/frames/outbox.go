@@ -5,7 +5,9 @@ import (
 	"sync"
 
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/codec"
 	"github.com/spexio/spex/internal/signal"
 )
 
@@ -37,6 +39,10 @@ func NewOutbox(limit int) *Outbox { return &Outbox{Ready: signal.NewWake(), limi
 func (o *Outbox) Add(tag uint64, field protowire.Number, body func([]byte) ([]byte, error)) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	return o.addLocked(tag, field, body)
+}
+
+func (o *Outbox) addLocked(tag uint64, field protowire.Number, body func([]byte) ([]byte, error)) error {
 	o.data = roomy(o.data)
 	data := o.data
 	if data == nil {
@@ -60,25 +66,16 @@ func (o *Outbox) Add(tag uint64, field protowire.Number, body func([]byte) ([]by
 	return nil
 }
 
-// Fill appends the frames that the function f appends with Open and Close. Together they must be much
-// smaller than the limit.
-func (o *Outbox) Fill(f func([]byte) []byte) {
+// Adder appends a frame with a message.
+type Adder func(tag uint64, field protowire.Number, m proto.Message) error
+
+// Together appends the frames that f adds. None of them leaves before f has returned.
+func (o *Outbox) Together(f func(Adder)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	data := o.data
-	if data == nil {
-		data = Buffer()
-	}
-	if data = f(data); len(data) == 0 {
-		return
-	}
-	if o.data == nil {
-		o.Ready.Set()
-	}
-	if o.data = data; len(data) > min(messageBytes, o.limit) {
-		o.full = append(o.full, data)
-		o.data = nil
-	}
+	f(func(tag uint64, field protowire.Number, m proto.Message) error {
+		return o.addLocked(tag, field, func(b []byte) ([]byte, error) { return codec.Append(b, m) })
+	})
 }
 
 // Take removes the oldest frames and returns them as a message, nil if there are none. The caller

@@ -47,13 +47,16 @@ func (t *Tracing) ServerOptions() []grpc.ServerOption {
 	if t == nil {
 		return nil
 	}
-	return []grpc.ServerOption{
-		grpc.StatsHandler(otelgrpc.NewServerHandler(
-			otelgrpc.WithTracerProvider(t.provider), otelgrpc.WithPropagators(propagation.TraceContext{}), otelgrpc.WithMeterProvider(noop.NewMeterProvider()),
-			otelgrpc.WithFilter(func(info *stats.RPCTagInfo) bool { return unary[info.FullMethodName] }),
-		)),
-		grpc.ChainUnaryInterceptor(t.call),
-	}
+	spans, call := t.Calls()
+	return []grpc.ServerOption{grpc.StatsHandler(spans), grpc.ChainUnaryInterceptor(call)}
+}
+
+// Calls returns the two parts of ServerOptions, for calls that reach the API without gRPC. t must not be nil.
+func (t *Tracing) Calls() (stats.Handler, grpc.UnaryServerInterceptor) {
+	return otelgrpc.NewServerHandler(
+		otelgrpc.WithTracerProvider(t.provider), otelgrpc.WithPropagators(propagation.TraceContext{}), otelgrpc.WithMeterProvider(noop.NewMeterProvider()),
+		otelgrpc.WithFilter(func(info *stats.RPCTagInfo) bool { return unary[info.FullMethodName] }),
+	), t.call
 }
 
 // unary has the calls of the API that have one request and one answer.

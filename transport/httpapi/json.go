@@ -176,12 +176,19 @@ var passedOn = []string{"traceparent", "tracestate", "baggage", "spex-after"}
 // metadataKey returns the gRPC metadata key of an HTTP header that is passed on.
 func metadataKey(header string) (string, bool) {
 	key := strings.ToLower(header)
-	return key, slices.Contains(passedOn, key)
+	return key, slices.Contains(passedOn, key) && key != "baggage" // see callerOf
 }
 
-// callerOf describes the caller to the gRPC server of this process.
+// callerOf describes the caller to the gRPC server of this process, and passes its baggage on. gRPC takes only printable ASCII,
+// and the gateway would drop the whole header for a tab, or for the member of another program.
 func callerOf(_ context.Context, r *http.Request) metadata.MD {
-	return metadata.Pairs(callctx.AddressHeader, r.RemoteAddr, callctx.CertificateHeader, url.PathEscape(guard.CertificateName(r.TLS)))
+	md := metadata.Pairs(callctx.AddressHeader, r.RemoteAddr, callctx.CertificateHeader, url.PathEscape(guard.CertificateName(r.TLS)))
+	for _, line := range r.Header.Values("Baggage") {
+		md.Append("baggage", notPrintable.ReplaceAllStringFunc(strings.ReplaceAll(line, "\t", " "), url.PathEscape))
+	}
+	return md
 }
+
+var notPrintable = regexp.MustCompile(`[^ -~]+`)
 
 func noHeader(string) (string, bool) { return "", false }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/spexio/spex/auth/guard"
+	"github.com/spexio/spex/internal/direct"
 	"github.com/spexio/spex/internal/frames"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -109,6 +110,9 @@ const (
 // MaxConnectionCalls bounds the concurrent calls of one client connection.
 const MaxConnectionCalls = 4096
 
+// The windows of flow control for clients, in bytes.
+const apiStreamWindow, apiConnWindow = 1 << 20, 4 << 20
+
 // APIOptions configures NewAPIServer. The zero value is valid.
 type APIOptions struct {
 	// Authenticator identifies the caller. By default every caller is admitted under the name
@@ -150,6 +154,10 @@ type APIOptions struct {
 	Now func() time.Time
 	// ServerOptions are passed to gRPC unchanged, for example for transport credentials.
 	ServerOptions []grpc.ServerOption
+	// Interceptors surround the unary calls of admitted callers, also those of InProcess.
+	Interceptors []grpc.UnaryServerInterceptor
+	// InProcess, if set, gets the methods that record steps: the HTTP front of a server calls them without gRPC.
+	InProcess *direct.Conn
 }
 
 func (o APIOptions) withDefaults() APIOptions {
@@ -221,14 +229,23 @@ type apiServer struct {
 func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	opts = opts.withDefaults()
 	s := &apiServer{backend: backend, opts: opts, metrics: newAPIMetrics(opts.Metrics), slow: &slowRequests{limit: opts.SlowRequest, logger: opts.Logger}, graphs: make(chan struct{}, maxGraphs)}
+	unary := append([]grpc.UnaryServerInterceptor{s.interceptUnary}, opts.Interceptors...)
+	if c := opts.InProcess; c != nil {
+		c.Addr, c.MaxRequest = guard.InProcess{}, MaxRequestBytes
+		direct.Handle(c, spexv1.InstanceService_InitInstance_FullMethodName, s.InitInstance, unary)
+		direct.Handle(c, spexv1.InstanceService_Transition_FullMethodName, s.Transition, unary)
+		direct.Handle(c, spexv1.InstanceService_TransitionBatch_FullMethodName, s.TransitionBatch, unary)
+	}
 	server := grpc.NewServer(append([]grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(s.interceptUnary),
+		grpc.ChainUnaryInterceptor(unary...),
 		grpc.ChainStreamInterceptor(s.interceptStream),
 		grpc.KeepaliveParams(ServerKeepalive()),
 		grpc.KeepaliveEnforcementPolicy(ServerKeepalivePolicy()),
 		grpc.MaxRecvMsgSize(MaxRequestBytes),
 		grpc.MaxSendMsgSize(MaxResponseBytes),
 		grpc.MaxConcurrentStreams(MaxConnectionCalls),
+		// With windows that adapt, gRPC answers most messages with a ping.
+		grpc.StaticStreamWindowSize(apiStreamWindow), grpc.StaticConnWindowSize(apiConnWindow),
 		grpc.WaitForHandlers(true),
 		grpc.ForceServerCodecV2(frames.Codec),
 	}, opts.ServerOptions...)...)

@@ -358,3 +358,7 @@ func (b *fakeBackend) RevokeToken(ctx context.Context, r *spexv1.RevokeTokenRequ
 func (b *fakeBackend) ListChanges(ctx context.Context, r *spexv1.ListChangesRequest) (*spexv1.ListChangesResponse, error) {
 	return fakeAnswer(b.enter(ctx, "ListChanges", r), &spexv1.ListChangesResponse{})
 }
+
+func failedStep(step *spexv1.TransitionRequest, d *typesv1.ErrorDetail) *spexv1.TransitionResult {
+	return &spexv1.TransitionResult{RequestId: step.GetRequestId(), Outcome: &spexv1.TransitionResult_Error{Error: d}}
+}

@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"github.com/spexio/spex/auth/guard"
 )
 
 // headerBudget is how many bytes of headers the message of an error may take. grpc-java and the libraries on
@@ -20,7 +22,7 @@ func fitHeaders(ctx context.Context, err error) error {
 	if err == nil || !ok || len(st.Message()) <= headerBudget/6 {
 		return err
 	}
-	if p, ok := peer.FromContext(ctx); ok && p.Addr.Network() == "bufconn" {
+	if p, ok := peer.FromContext(ctx); ok && (p.Addr == guard.InProcess{} || p.Addr.Network() == "bufconn") {
 		return err
 	}
 	message := shortened(st.Message())

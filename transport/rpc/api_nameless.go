@@ -5,8 +5,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/api"
-	"github.com/spexio/spex/fsm"
-	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // lacksRequestID reports whether req is a write whose caller has given no request id. It must be called
@@ -31,11 +29,4 @@ func withoutRequestID(err error) error {
 		return after
 	}
 	return err
-}
-
-// resultWithoutRequestID applies api.WithoutRequestID to the result of a step.
-func resultWithoutRequestID(r *spexv1.TransitionResult) {
-	if d := r.GetError(); d != nil {
-		r.Outcome = &spexv1.TransitionResult_Error{Error: api.WithoutRequestID(fsm.ErrorFromDetail(d)).Detail()}
-	}
 }

@@ -103,24 +103,3 @@ func TestUnknownOutcomeWithoutRequestID(t *testing.T) {
 }
 
 func statusOfDetail(d *typesv1.ErrorDetail) error { return StatusFromError(fsm.ErrorFromDetail(d)) }
-
-// TestNoSecondAttemptWithoutRequestID: a node repeats a step of a stream whose outcome is unknown, unless
-// the step has no request id, since the repetition would be a second step.
-func TestNoSecondAttemptWithoutRequestID(t *testing.T) {
-	for id, want := range map[string]string{"": "OUTCOME_UNKNOWN", "payment-1": ""} {
-		b, _, stream := startLeading(t)
-		if err := stream.Send(stepCalls(&spexv1.TransitionRequest{Namespace: "default", Id: "i", Action: "lost", ToState: "s", ExpectedSeq: 2, RequestId: id})); err != nil {
-			t.Fatal(err)
-		}
-		reason := ""
-		if e := recvAnswers(t, stream, 1)[0].GetError(); e != nil {
-			reason = strings.TrimPrefix(e.GetReason().String(), "REASON_")
-		}
-		b.mu.Lock()
-		again := b.calls["Transitions"]
-		b.mu.Unlock()
-		if reason != want || again != len(id)/len("payment-1") {
-			t.Errorf("request id %q: reason %q after %d more attempts, want %q", id, reason, again, want)
-		}
-	}
-}

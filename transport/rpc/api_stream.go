@@ -1,16 +1,17 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
-	"sync"
 
 	"google.golang.org/grpc"
 
-	"github.com/spexio/spex/auth/guard"
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/batch"
+	"github.com/spexio/spex/internal/workers"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -25,16 +26,16 @@ func (s *apiServer) TransitionStream(stream grpc.BidiStreamingServer[spexv1.Tran
 		ctx:      ctx,
 		stream:   stream,
 		window:   make(chan struct{}, s.opts.StreamWindow),
-		arrived:  make(chan *streamStep, s.opts.StreamWindow),
+		arrived:  make(chan *batch.Step, s.opts.StreamWindow),
 		finished: make(chan *stepCall, s.opts.StreamCalls),
-		lanes:    make(map[instanceKey]*lane),
+		lanes:    make(map[fsm.Key]*lane),
 	}
 	// When the server ends the stream, the receiver is still blocked in Recv. Only the return of
 	// this handler unblocks it: see Lifecycle.Wait.
 	s.opts.Lifecycle.helpers.Go(t.receive)
 	err := t.run()
 	cancel()
-	t.calls.Wait()
+	t.calls.Close()
 	s.metrics.inFlight.Sub(float64(t.held))
 	return err
 }
@@ -53,37 +54,28 @@ type stepStream struct {
 	ctx      context.Context
 	stream   grpc.BidiStreamingServer[spexv1.TransitionRequest, spexv1.TransitionResult]
 	window   chan struct{}    // has a token for each step, from before its Recv until after its answer
-	arrived  chan *streamStep // closed by the receiver; never full, since it is as large as the window
+	arrived  chan *batch.Step // closed by the receiver; never full, since it is as large as the window
 	finished chan *stepCall   // never full, since it has room for every call
-	calls    sync.WaitGroup
+	calls    workers.Pool
 
 	recvErr error // why the receiver ended; set before arrived is closed
-	lanes   map[instanceKey]*lane
+	lanes   map[fsm.Key]*lane
 	ready   []*lane // lanes that have steps and are not busy, in order of arrival
 	running int     // calls under way, <= StreamCalls
 	held    int     // steps read and not answered, <= window
 }
 
-// streamStep is a step that the receiver has read. refused is set if the step is malformed.
-type streamStep struct {
-	req      *spexv1.TransitionRequest
-	nameless bool // the client gave no request id
-	refused  *typesv1.ErrorDetail
-}
-
 // lane holds the waiting steps of one instance, in their order.
 type lane struct {
-	key   instanceKey
-	steps []*streamStep
+	key   fsm.Key
+	steps []*batch.Step
 	busy  bool
 }
 
 // stepCall is one call of the backend. lanes[i] is the lane of steps[i].
 type stepCall struct {
-	steps    []*spexv1.TransitionRequest
-	nameless []bool // by step
-	lanes    []*lane
-	results  []*spexv1.TransitionResult
+	steps []*batch.Step
+	lanes []*lane
 }
 
 // receive reads steps until the client closes its side or the stream ends.
@@ -101,11 +93,8 @@ func (t *stepStream) receive() {
 			t.recvErr = err
 			return
 		}
-		step := &streamStep{req: req, nameless: lacksRequestID(req)}
-		if err := t.api.checkStep(t.ctx, spexv1.InstanceService_TransitionStream_FullMethodName, req); err != nil {
-			step.refused = detailFor(err)
-		}
-		t.arrived <- step
+		req.Namespace = cmp.Or(req.Namespace, api.DefaultNamespace) // part of the key of its lane
+		t.arrived <- &batch.Step{Request: req}
 	}
 }
 
@@ -150,9 +139,7 @@ func (t *stepStream) run() error {
 		case <-t.ctx.Done():
 			return t.ctx.Err()
 		}
-		if err := t.dispatch(); err != nil {
-			return err
-		}
+		t.dispatch()
 	}
 	return end
 }
@@ -172,10 +159,10 @@ func (t *stepStream) queueArrived() {
 	}
 }
 
-func (t *stepStream) queue(step *streamStep) {
+func (t *stepStream) queue(step *batch.Step) {
 	t.held++
 	t.api.metrics.inFlight.Inc()
-	key := keyOf(step.req)
+	key := step.Key()
 	l := t.lanes[key]
 	if l == nil {
 		l = &lane{key: key}
@@ -189,32 +176,22 @@ func (t *stepStream) queue(step *streamStep) {
 
 // dispatch passes the steps that are ready to the backend, as long as fewer than StreamCalls calls
 // are under way.
-func (t *stepStream) dispatch() error {
+func (t *stepStream) dispatch() {
 	for t.running < t.api.opts.StreamCalls && len(t.ready) > 0 {
 		call := new(stepCall)
 		for len(t.ready) > 0 && len(call.steps) < spec.MaxBatch {
 			l := t.ready[0]
 			t.ready = t.ready[1:]
-			if refused := l.steps[0].refused; refused != nil {
-				if err := t.fail(l, refused); err != nil {
-					return err
-				}
-				continue
-			}
-			for len(l.steps) > 0 && l.steps[0].refused == nil && len(call.steps) < spec.MaxBatch {
-				call.steps = append(call.steps, l.steps[0].req)
-				call.nameless = append(call.nameless, l.steps[0].nameless)
+			for len(l.steps) > 0 && len(call.steps) < spec.MaxBatch {
+				call.steps = append(call.steps, l.steps[0])
 				call.lanes = append(call.lanes, l)
 				l.steps = l.steps[1:]
 			}
 			l.busy = true
 		}
-		if len(call.steps) > 0 {
-			t.running++
-			t.calls.Go(func() { t.call(call) })
-		}
+		t.running++
+		t.calls.Go(func() { t.call(call) })
 	}
-	return nil
 }
 
 // call passes steps to the backend. The call has the default deadline, or the deadline of the
@@ -222,8 +199,7 @@ func (t *stepStream) dispatch() error {
 func (t *stepStream) call(c *stepCall) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.api.opts.DefaultTimeout)
 	defer cancel()
-	ctx = callctx.WithLimits(ctx, guard.From(ctx).Limits(spexv1.InstanceService_TransitionStream_FullMethodName))
-	c.results = t.api.callSteps(ctx, spexv1.InstanceService_TransitionStream_FullMethodName, c.steps)
+	t.api.takeSteps(ctx, spexv1.InstanceService_TransitionStream_FullMethodName, c.steps, nil)
 	t.finished <- c
 }
 
@@ -231,16 +207,13 @@ func (t *stepStream) call(c *stepCall) {
 func (t *stepStream) complete(c *stepCall) error {
 	t.running--
 	failed := make(map[*lane]*typesv1.ErrorDetail)
-	for i, result := range c.results {
-		if c.nameless[i] {
-			resultWithoutRequestID(result)
+	for i, step := range c.steps {
+		if failed[c.lanes[i]] == nil {
+			failed[c.lanes[i]] = step.Err
 		}
-		if err := t.answer(result); err != nil {
-			return err
-		}
-		if d := result.GetError(); d != nil && failed[c.lanes[i]] == nil {
-			failed[c.lanes[i]] = d
-		}
+	}
+	if err := t.answer(c.steps); err != nil {
+		return err
 	}
 	for _, l := range c.lanes {
 		if !l.busy {
@@ -248,10 +221,9 @@ func (t *stepStream) complete(c *stepCall) error {
 		}
 		l.busy = false
 		if d := failed[l]; d != nil {
-			if err := t.skip(l, d); err != nil {
+			if err := t.refuse(l, batch.Skipped(d)); err != nil {
 				return err
 			}
-			continue
 		}
 		if len(l.steps) == 0 {
 			delete(t.lanes, l.key)
@@ -262,52 +234,36 @@ func (t *stepStream) complete(c *stepCall) error {
 	return nil
 }
 
-// fail answers the first step of a lane with d, and the steps behind it as skipped.
-func (t *stepStream) fail(l *lane, d *typesv1.ErrorDetail) error {
-	first := l.steps[0]
-	l.steps = l.steps[1:]
-	if err := t.answer(failedStep(first.req, d)); err != nil {
-		return err
-	}
-	return t.skip(l, d)
-}
-
-// skip answers all steps of a lane as skipped, because the step before them failed with d, and
-// drops the lane.
-func (t *stepStream) skip(l *lane, d *typesv1.ErrorDetail) error {
-	delete(t.lanes, l.key)
-	for _, step := range l.steps {
-		if err := t.answer(failedStep(step.req, skippedAfter(d))); err != nil {
-			return err
-		}
-	}
+// refuse answers the waiting steps of a lane with d.
+func (t *stepStream) refuse(l *lane, d *typesv1.ErrorDetail) error {
+	steps := l.steps
 	l.steps = nil
-	return nil
+	batch.Fail(steps, d)
+	t.api.metrics.countSteps(steps)
+	return t.answer(steps)
 }
 
 // refuseQueued answers with d every step that is not part of a call.
 func (t *stepStream) refuseQueued(d *typesv1.ErrorDetail) error {
 	t.ready = nil
 	for _, l := range t.lanes {
-		for _, step := range l.steps {
-			if err := t.answer(failedStep(step.req, d)); err != nil {
-				return err
-			}
+		if err := t.refuse(l, d); err != nil {
+			return err
 		}
-		l.steps = nil
 	}
 	return nil
 }
 
-// answer sends one result and makes room for the next step. It blocks while the client does not
+// answer sends results and makes room for the next steps. It blocks while the client does not
 // read its answers. Then the window fills up, and the receiver stops reading.
-func (t *stepStream) answer(r *spexv1.TransitionResult) error {
-	if err := t.stream.Send(r); err != nil {
-		return err
+func (t *stepStream) answer(steps []*batch.Step) error {
+	for _, step := range steps {
+		if err := t.stream.Send(step.Result()); err != nil {
+			return err
+		}
+		t.api.metrics.inFlight.Dec()
+		t.held--
+		<-t.window
 	}
-	t.api.metrics.step(r)
-	t.api.metrics.inFlight.Dec()
-	t.held--
-	<-t.window
 	return nil
 }

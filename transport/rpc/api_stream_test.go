@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/batch"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -71,7 +72,7 @@ func (b *orderBackend) apply(_ context.Context, steps []*spexv1.TransitionReques
 	for i, s := range steps {
 		switch {
 		case failed[s.Id] != nil:
-			results[i] = failedStep(s, skippedAfter(failed[s.Id]))
+			results[i] = failedStep(s, batch.Skipped(failed[s.Id]))
 		case strings.HasPrefix(s.ToState, "fail"):
 			failed[s.Id] = detailFor(fsm.Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "no"))
 			results[i] = failedStep(s, failed[s.Id])

@@ -48,17 +48,13 @@ func PrincipalFrom(ctx context.Context) string { return callctx.Principal(ctx) }
 // IncomingTrace returns ctx with the trace context of the incoming gRPC metadata, if the metadata
 // has a well-formed one.
 func IncomingTrace(ctx context.Context) context.Context {
-	md, ok := metadata.FromIncomingContext(ctx)
-	if !ok {
-		return ctx
-	}
-	parents := md.Get(traceParentKey)
+	parents := metadata.ValueFromIncomingContext(ctx, traceParentKey)
 	// The standard says to ignore a trace with more than one traceparent.
 	if len(parents) != 1 || !validTraceParent(parents[0]) {
 		return ctx
 	}
 	trace := callctx.Trace{Parent: parents[0]}
-	if state := strings.Join(md.Get(traceStateKey), ","); len(state) <= maxTraceState {
+	if state := strings.Join(metadata.ValueFromIncomingContext(ctx, traceStateKey), ","); len(state) <= maxTraceState {
 		trace.State = state
 	}
 	return callctx.WithTrace(ctx, trace)

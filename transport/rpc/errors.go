@@ -123,3 +123,6 @@ func detailOf(st *status.Status) *typesv1.ErrorDetail {
 	}
 	return nil
 }
+
+// detailFor returns the detail with which err, which is not nil, is sent to the client.
+func detailFor(err error) *typesv1.ErrorDetail { return ErrorFromStatus(StatusFromError(err)).Detail() }

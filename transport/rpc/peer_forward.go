@@ -37,13 +37,12 @@ func (p *Peers) forwardOnLink(ctx context.Context, to string, req *peerv1.Forwar
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = time.Until(deadline)
 	}
-	data, err := link.call(ctx.Done(), req.GetTarget().GetGroup(), fieldForward,
-		protoMessage{&peerv1.LinkForward{Request: req, TraceParent: trace.Parent, TraceState: trace.State}}, timeout)
+	forward := &peerv1.LinkForward{Request: req, TraceParent: trace.Parent, TraceState: trace.State}
+	answer, err := link.call(ctx.Done(), &peerv1.LinkCall{Group: req.GetTarget().GetGroup(), Request: &peerv1.LinkCall_Forward{Forward: forward}}, timeout)
 	var own *fsm.Error
 	switch {
 	case err == nil:
-		resp := &peerv1.ForwardResponse{}
-		return resp, proto.Unmarshal(data, resp)
+		return answer.GetForward(), nil
 	case errors.As(err, &own): // the peer's handler returned it
 		return nil, own
 	case err == errNotOnLink || !link.wasOpen():
@@ -65,16 +64,12 @@ func forwardContext(ctx context.Context, req *peerv1.ForwardRequest) context.Con
 }
 
 // forwarded answers a request that a peer has forwarded on a link.
-func (l *linkServer) forwarded(ctx context.Context, call linkItem) (*peerv1.ForwardResponse, error) {
-	m := &peerv1.LinkForward{}
-	if err := proto.Unmarshal(call.body, m); err != nil {
-		return nil, linkRefusal("%v", err)
-	}
+func (l *linkServer) forwarded(ctx context.Context, target *peerv1.Target, m *peerv1.LinkForward) (*peerv1.ForwardResponse, error) {
 	req := m.GetRequest()
 	if req == nil {
 		return nil, linkRefusal("a forwarded request is empty")
 	}
-	req.Target = &peerv1.Target{Group: call.group}
+	req.Target = target
 	if m.TraceParent != "" {
 		ctx = callctx.WithTrace(ctx, callctx.Trace{Parent: m.TraceParent, State: m.TraceState})
 	}

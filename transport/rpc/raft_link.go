@@ -10,10 +10,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/codec"
 	"github.com/spexio/spex/internal/frames"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -44,7 +43,7 @@ type peerLink struct {
 	mu    sync.Mutex // guards the fields below
 	err   error      // why the link has ended
 	open  bool       // the stream was open, so the peer may have received calls
-	queue []byte     // the next message
+	queue []byte     // the next message: encodings of LinkRequest, which make one when joined
 	last  uint64     // the id of the last call
 	calls map[uint64]*linkCall
 	free  []*linkCall // for reuse
@@ -60,14 +59,8 @@ type linkCall struct {
 }
 
 type linkAnswer struct {
-	field protowire.Number
-	body  []byte
-	err   error
-}
-
-// linkMessage is a request or a response that can travel on a link.
-type linkMessage interface {
-	encode(b []byte) []byte
+	*peerv1.LinkAnswer
+	err error
 }
 
 // linkPurpose selects one of the links to a peer. Forwarded requests have their own, so that they do
@@ -104,9 +97,10 @@ func (n *PeerNet) link(to string, purpose linkPurpose) (*peerLink, error) {
 	}
 	l.beats.timer = time.AfterFunc(time.Hour, l.signal)
 	l.ctx, l.cancel = context.WithCancel(n.ctx)
-	l.queue = frames.Buffer()
-	b, start := frames.OpenMessage(l.queue, fieldLinkTarget)
-	l.queue = frames.CloseMessage(protoMessage{n.Target(0, to)}.encode(b), start)
+	if l.queue, err = codec.Append(frames.Buffer(), &peerv1.LinkRequest{Target: n.Target(0, to)}); err != nil {
+		l.end(err)
+		return nil, err
+	}
 	if !n.spawn(l.run) {
 		l.cancel()
 		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "node %s is stopping", n.cfg.NodeID)
@@ -157,12 +151,10 @@ func (l *peerLink) run() {
 // receive hands the answers to the callers, until the stream ends.
 func (l *peerLink) receive(stream grpc.ClientStream, dials uint64) {
 	for {
-		var m frames.Raw
+		var m peerv1.LinkResponse
 		err := stream.RecvMsg(&m)
 		if err == nil {
-			err = l.deliver(m.Data)
-		}
-		if err == nil {
+			l.deliver(m.Answers)
 			continue
 		}
 		if status.Code(err) == codes.Unimplemented {
@@ -176,27 +168,15 @@ func (l *peerLink) receive(stream grpc.ClientStream, dials uint64) {
 	}
 }
 
-func (l *peerLink) deliver(message []byte) error {
-	for len(message) > 0 {
-		f, rest, err := nextField(message)
-		if err != nil {
-			return err
+func (l *peerLink) deliver(answers []*peerv1.LinkAnswer) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, a := range answers {
+		if c := l.calls[a.Id]; c != nil { // Otherwise the caller has not waited.
+			delete(l.calls, a.Id)
+			c.answer <- linkAnswer{LinkAnswer: a}
 		}
-		if f.number == fieldLinkItem && f.kind == protowire.BytesType {
-			item, err := decodeLinkItem(f.bytes, true)
-			if err != nil {
-				return err
-			}
-			l.mu.Lock()
-			if c := l.calls[item.id]; c != nil { // Otherwise the caller has not waited.
-				delete(l.calls, item.id)
-				c.answer <- linkAnswer{field: item.field, body: item.body}
-			}
-			l.mu.Unlock()
-		}
-		message = rest
 	}
-	return nil
 }
 
 // end makes all calls fail, those under way and later ones. The first reason counts.
@@ -215,11 +195,11 @@ func (l *peerLink) end(err error) {
 	l.cancel()
 }
 
-// call sends a request and returns the content of the answer. It returns at the latest after the
+// call sends a request and returns the answer. It returns at the latest after the
 // timeout, or when done is closed; an answer that arrives later is dropped. The time for which a
 // heartbeat waits for others does not count.
-func (l *peerLink) call(done <-chan struct{}, group uint32, field protowire.Number, req linkMessage, timeout time.Duration) ([]byte, error) {
-	id, c, err := l.enqueue(group, field, req, timeout)
+func (l *peerLink) call(done <-chan struct{}, req *peerv1.LinkCall, timeout time.Duration) (*peerv1.LinkAnswer, error) {
+	id, c, err := l.enqueue(req, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -235,17 +215,14 @@ func (l *peerLink) call(done <-chan struct{}, group uint32, field protowire.Numb
 	l.mu.Lock()
 	l.free = append(l.free, c)
 	l.mu.Unlock()
-	if answer.err == nil && answer.field == fieldError {
-		d := &typesv1.ErrorDetail{}
-		if answer.err = proto.Unmarshal(answer.body, d); answer.err == nil {
-			answer.err = fsm.ErrorFromDetail(d)
-		}
+	if d := answer.GetError(); d != nil {
+		return nil, fsm.ErrorFromDetail(d)
 	}
-	return answer.body, answer.err
+	return answer.LinkAnswer, answer.err
 }
 
 // enqueue adds a call to the next message, unless there is no room.
-func (l *peerLink) enqueue(group uint32, field protowire.Number, req linkMessage, timeout time.Duration) (uint64, *linkCall, error) {
+func (l *peerLink) enqueue(req *peerv1.LinkCall, timeout time.Duration) (uint64, *linkCall, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.err != nil {
@@ -255,9 +232,16 @@ func (l *peerLink) enqueue(group uint32, field protowire.Number, req linkMessage
 		return 0, nil, errNotOnLink
 	}
 	queue, delay := &l.queue, time.Duration(0)
-	if field == fieldHeartbeat {
-		queue, delay = &l.beats.queue, l.beats.add(group, req.(appendRequest).Term, l.net.timing.Beat)
+	if beat := req.GetHeartbeat(); beat != nil {
+		queue, delay = &l.beats.queue, l.beats.add(req.Group, beat.Term, l.net.timing.Beat)
 	}
+	l.last++
+	req.Id, req.TimeoutMillis = l.last, uint32(max(timeout.Milliseconds(), 1))
+	b, err := codec.Append(*queue, &peerv1.LinkRequest{Calls: []*peerv1.LinkCall{req}})
+	if err != nil {
+		return 0, nil, errNotOnLink // a call of its own says what is wrong
+	}
+	*queue = b
 	var c *linkCall
 	if n := len(l.free); n > 0 {
 		c, l.free = l.free[n-1], l.free[:n-1]
@@ -265,15 +249,7 @@ func (l *peerLink) enqueue(group uint32, field protowire.Number, req linkMessage
 	} else {
 		c = &linkCall{answer: make(chan linkAnswer, 1), timer: time.NewTimer(delay + timeout)}
 	}
-	l.last++
 	l.calls[l.last] = c
-	b, start := frames.OpenMessage(*queue, fieldLinkItem)
-	b = appendUint(b, fieldCallID, l.last)
-	b = appendUint(b, fieldCallGroup, uint64(group))
-	b = appendUint(b, fieldCallTimeout, uint64(max(timeout.Milliseconds(), 1)))
-	b, inner := frames.OpenMessage(b, field)
-	b = frames.CloseMessage(req.encode(b), inner)
-	*queue = frames.CloseMessage(b, start)
 	if delay == 0 {
 		l.signal()
 	}

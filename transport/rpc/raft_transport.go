@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
@@ -156,17 +155,17 @@ func (t *RaftTransport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, ar
 
 // sendEntries makes the call of AppendEntries, once.
 func (t *RaftTransport) sendEntries(to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	what, field, timeout, unary := "append entries", protowire.Number(fieldAppend), t.net.timing.AppendEntries, peerv1.RaftServiceClient.AppendEntries
+	wire := raftAppendToProto(args, nil)
+	call := &peerv1.LinkCall{Request: &peerv1.LinkCall_AppendEntries{AppendEntries: wire}}
+	what, timeout, unary := "append entries", t.net.timing.AppendEntries, peerv1.RaftServiceClient.AppendEntries
 	if isHeartbeat(args) {
-		what, field, timeout, unary = "heartbeat", fieldHeartbeat, t.net.timing.Heartbeat, peerv1.RaftServiceClient.Heartbeat
+		call.Request = &peerv1.LinkCall_Heartbeat{Heartbeat: wire}
+		what, timeout, unary = "heartbeat", t.net.timing.Heartbeat, peerv1.RaftServiceClient.Heartbeat
 	}
-	if r := (appendRequest{args}); r.size() <= maxLinkRequest {
-		body, err := t.linkCall(what, to, timeout, field, r)
-		if err == nil {
-			err = decodeAppendResponse(body, resp)
-		}
+	if proto.Size(wire) <= maxLinkRequest {
+		answer, err := t.linkCall(what, to, timeout, call)
 		if err != errNotOnLink {
-			return err
+			return linkResponse(answer.GetAppendEntries(), err, raftAppendRespFromProto, resp)
 		}
 	}
 	req := func(tg *peerv1.Target) *peerv1.AppendEntriesRequest { return raftAppendToProto(args, tg) }
@@ -177,23 +176,23 @@ func (t *RaftTransport) sendEntries(to raft.ServerAddress, args *raft.AppendEntr
 func (t *RaftTransport) RequestVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	t.recordTerm(args)
 	const what = "request vote"
-	body, err := t.linkCall(what, to, t.net.timing.Vote, fieldVote, protoMessage{raftVoteToProto(args, nil)})
+	answer, err := t.linkCall(what, to, t.net.timing.Vote, &peerv1.LinkCall{Request: &peerv1.LinkCall_RequestVote{RequestVote: raftVoteToProto(args, nil)}})
 	if err == errNotOnLink {
 		req := func(tg *peerv1.Target) *peerv1.RequestVoteRequest { return raftVoteToProto(args, tg) }
 		return raftCall(t, what, to, t.net.timing.Vote, req, peerv1.RaftServiceClient.RequestVote, raftVoteRespFromProto, resp)
 	}
-	return linkResponse(body, err, &peerv1.RequestVoteResponse{}, raftVoteRespFromProto, resp)
+	return linkResponse(answer.GetRequestVote(), err, raftVoteRespFromProto, resp)
 }
 
 // RequestPreVote asks a member whether it would give its vote.
 func (t *RaftTransport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	const what = "request pre-vote"
-	body, err := t.linkCall(what, to, t.net.timing.Vote, fieldPreVote, protoMessage{raftPreVoteToProto(args, nil)})
+	answer, err := t.linkCall(what, to, t.net.timing.Vote, &peerv1.LinkCall{Request: &peerv1.LinkCall_RequestPreVote{RequestPreVote: raftPreVoteToProto(args, nil)}})
 	if err == errNotOnLink {
 		req := func(tg *peerv1.Target) *peerv1.RequestPreVoteRequest { return raftPreVoteToProto(args, tg) }
 		return raftCall(t, what, to, t.net.timing.Vote, req, peerv1.RaftServiceClient.RequestPreVote, raftPreVoteRespFromProto, resp)
 	}
-	return linkResponse(body, err, &peerv1.RequestPreVoteResponse{}, raftPreVoteRespFromProto, resp)
+	return linkResponse(answer.GetRequestPreVote(), err, raftPreVoteRespFromProto, resp)
 }
 
 // TimeoutNow asks a member to begin an election at once. It is always a call of its own, since a
@@ -203,17 +202,18 @@ func (t *RaftTransport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args 
 	return raftCall(t, "timeout now", to, t.net.timing.Vote, req, peerv1.RaftServiceClient.TimeoutNow, raftTimeoutNowRespFromProto, resp)
 }
 
-// linkCall makes one call on the link to a peer, and returns the content of the answer. It returns
+// linkCall makes one call on the link to a peer, and returns the answer. It returns
 // errNotOnLink unwrapped.
-func (t *RaftTransport) linkCall(what string, to raft.ServerAddress, timeout time.Duration, field protowire.Number, req linkMessage) ([]byte, error) {
+func (t *RaftTransport) linkCall(what string, to raft.ServerAddress, timeout time.Duration, call *peerv1.LinkCall) (*peerv1.LinkAnswer, error) {
 	if t.ctx.Err() != nil {
 		return nil, raft.ErrTransportShutdown
 	}
 	l, err := t.net.link(string(to), raftCalls)
 	if err == nil {
-		var body []byte
-		if body, err = l.call(t.ctx.Done(), t.group, field, req, timeout); err == nil {
-			return body, nil
+		var answer *peerv1.LinkAnswer
+		call.Group = t.group
+		if answer, err = l.call(t.ctx.Done(), call, timeout); err == nil {
+			return answer, nil
 		}
 	}
 	if err == errNotOnLink {
@@ -223,10 +223,7 @@ func (t *RaftTransport) linkCall(what string, to raft.ServerAddress, timeout tim
 }
 
 // linkResponse fills resp with the answer of linkCall.
-func linkResponse[Wire proto.Message, Resp any](body []byte, err error, wire Wire, convert func(Wire) *Resp, resp *Resp) error {
-	if err == nil {
-		err = proto.Unmarshal(body, wire)
-	}
+func linkResponse[Wire, Resp any](wire *Wire, err error, convert func(*Wire) *Resp, resp *Resp) error {
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,102 @@
+package api
+
+import (
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/fsm"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// This file has all that names the fields of a step, from its request to its command, and from the shard to a response.
+
+// CheckTransition checks a Transition request in the same way as CheckInit.
+func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
+	var c checks
+	c.unknownFields(r, checkKnownStep(r))
+	c.namespace(&r.Namespace)
+	c.add(spec.CheckIdentifier("id", r.Id))
+	c.add(spec.CheckAction("action", r.Action))
+	if r.ToState != "" {
+		c.add(spec.CheckState("to_state", r.ToState))
+	}
+	c.eventTime(&r.EventTime)
+	c.commandSize(r)
+	c.requestID(ids, &r.RequestId, false, "")
+	c.after(r)
+	return c.err
+}
+
+// CheckStep refuses a step that needs a higher feature level than the cluster has. A cluster that
+// cannot hold steps yet applies them in the order in which they arrive: for such a cluster,
+// CheckStep clears the list of steps that the step follows from (the field after).
+func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
+	if c.FeatureLevel >= levelCauses {
+		return nil
+	}
+	r.After = nil
+	if r.ToState != "" {
+		return nil
+	}
+	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
+		"the step %q names no state. That needs feature level %d, and the cluster has level %d: name the state, or upgrade all nodes first", r.Action, levelCauses, c.FeatureLevel)
+}
+
+// StepCommand returns the command for a Transition request. specs are the only specifications whose
+// instances the caller may touch; none means all.
+func StepCommand(r *spexv1.TransitionRequest, specs []string) *statev1.Command {
+	return &statev1.Command{Kind: &statev1.Command_Step{Step: &statev1.Step{
+		Key: &statev1.Key{Namespace: r.GetNamespace(), Id: r.GetId()}, Action: r.GetAction(), ToState: r.GetToState(),
+		RequestId: r.GetRequestId(), ExpectedSeq: r.GetExpectedSeq(), EventTime: UnixNanos(r.GetEventTime()), Incarnation: r.GetIncarnation(), After: r.GetAfter(),
+		Specs: specs,
+	}}}
+}
+
+// StepResponse is the answer to an init, a mock or a step that the shard has stored.
+func StepResponse(shard uint32, r *fsm.StepResult) *spexv1.StepResponse {
+	m := &spexv1.StepResponse{
+		Namespace: r.Ref.Namespace, Id: r.Ref.ID, Incarnation: r.Ref.Incarnation, Seq: r.Ref.Seq,
+		FromState: r.From, Action: r.Action, State: r.State, Verdict: r.Verdict, Judgement: judgement(r.Judgement),
+		Rejected: r.Rejected, Duplicate: r.Duplicate, OffModel: r.OffModel, RunViolation: r.RunViolation,
+		Spec: r.Spec.Name, SpecVersion: r.Spec.Version, ModelVersion: r.ModelVersion, Shard: shard, Index: r.Index,
+		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin,
+	}
+	var origins originWords
+	m.Explanation = origins.explain(r.Outcome, m.Judgement)
+	if r.Held != nil {
+		m.Explanation = explainHeld(r.Held)
+	}
+	if c := r.Context; c != nil {
+		m.Meta, m.LastSteps = c.Meta, make([]*spexv1.Step, len(c.LastSteps))
+		for i := range c.LastSteps {
+			m.LastSteps[i] = step(&c.LastSteps[i], &origins)
+		}
+	}
+	return m
+}
+
+// Step converts a step of a history for an answer.
+func Step(s fsm.StepView) *spexv1.Step { return step(&s, new(originWords)) }
+
+func step(s *fsm.StepView, origins *originWords) *spexv1.Step {
+	j := judgement(s.Judgement)
+	return &spexv1.Step{
+		Seq: s.Seq, FromState: s.From, Action: s.Action, State: s.State, Time: timestamppb.New(s.Time), EventTime: timeOf(s.EventTime),
+		Verdict: s.Verdict, Judgement: j, RunViolation: s.RunViolation, Allowed: s.Allowed,
+		Conformance: s.Conformance, Explanation: origins.explain(s.Outcome, j), Origin: s.Origin, TimedOut: s.TimedOut,
+	}
+}
+
+func held(h *fsm.HeldView) *spexv1.HeldStep {
+	if h == nil {
+		return nil
+	}
+	m := &spexv1.HeldStep{
+		RequestId: h.RequestID, Action: h.Action, ToState: h.State, WaitsFor: h.WaitsFor,
+		Time: timestamppb.New(h.Time), Until: timestamppb.New(h.Until),
+	}
+	m.EventTime = timeOf(h.EventTime)
+	return m
+}

@@ -1,0 +1,187 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/batch"
+	"github.com/spexio/spex/internal/callctx"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Transitions applies steps, each on the leader of its shard, on all shards concurrently.
+func (n *Node) Transitions(ctx context.Context, steps []*spexv1.TransitionRequest) []*spexv1.TransitionResult {
+	taken := batch.Of(steps...)
+	n.TakeSteps(ctx, taken, batch.Ignore)
+	return batch.Results(taken)
+}
+
+// TakeSteps is Transitions for the API server. It passes steps to ready as soon as their outcomes are known, so that a slow
+// shard or verdict holds up no other step. It reports whether any step went to another node.
+func (n *Node) TakeSteps(ctx context.Context, steps []*batch.Step, ready batch.Ready) (forwarded bool) {
+	steps = batch.Sift(steps, func(s *batch.Step) *typesv1.ErrorDetail {
+		var err error
+		if s.Shard, err = n.PlaceStep(s.Request); err != nil {
+			return api.ErrorDetail(err)
+		}
+		return nil
+	}, ready)
+	byShard := map[uint32][]*batch.Step{}
+	for _, s := range steps {
+		byShard[s.Shard] = append(byShard[s.Shard], s)
+	}
+	var all struct {
+		sync.WaitGroup
+		forwarded atomic.Bool
+	}
+	left := len(byShard)
+	all.Add(left)
+	for id, list := range byShard {
+		route := func() {
+			defer all.Done()
+			if n.routeSteps(ctx, id, list, ready) {
+				all.forwarded.Store(true)
+			}
+		}
+		if left--; left > 0 {
+			n.workers.Go(route)
+		} else {
+			route()
+		}
+	}
+	all.Wait()
+	return all.forwarded.Load()
+}
+
+// PlaceStep checks a step against the feature level of the cluster, and returns the shard of its
+// instance.
+func (n *Node) PlaceStep(step *spexv1.TransitionRequest) (uint32, error) {
+	id, err := n.router.shardOf(step.GetNamespace(), step.GetId())
+	if err != nil {
+		return 0, err
+	}
+	return id, api.CheckStep(n.catalog.machine.Cluster(), step)
+}
+
+// routeSteps has the leader of a shard apply steps. They go to another node in one request. All steps have request ids, so
+// another attempt gets the first responses of those that were applied.
+func (n *Node) routeSteps(ctx context.Context, id uint32, steps []*batch.Step, ready batch.Ready) (forwarded bool) {
+	doubt := false // an earlier attempt may have applied steps
+	done := func(steps []*batch.Step) {
+		for _, s := range steps {
+			if doubt && s.Err != nil {
+				s.Err.NotApplied = false
+			}
+		}
+		ready(steps)
+	}
+	err := n.router.toLeader(ctx, id, writes, func(ctx context.Context, target string) (err error) {
+		if forwarded = target != n.cfg.Self.GetId(); forwarded {
+			err = n.forwardSteps(ctx, id, target, steps, done)
+		} else if r, refused := n.replica(id); r != nil {
+			err = r.serveSteps(ctx, steps, done)
+		} else {
+			err = n.notHere(id, refused)
+		}
+		doubt = doubt || err != nil && !api.ErrorDetail(err).GetNotApplied()
+		return err
+	})
+	if err != nil {
+		batch.Fail(steps, api.ErrorDetail(err))
+		done(steps)
+	}
+	return forwarded
+}
+
+// forwardSteps has another node call serveSteps.
+func (n *Node) forwardSteps(ctx context.Context, id uint32, target string, steps []*batch.Step, ready batch.Ready) error {
+	req := &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Steps{Steps: &peerv1.StepBatch{Steps: batch.Requests(steps)}}}
+	address(ctx, id, req)
+	resp, err := n.router.forwardTo(ctx, id, target, req)
+	if err == nil {
+		batch.SetResults(steps, resp.GetSteps().GetResults())
+		ready(steps)
+	}
+	return err
+}
+
+// serveSteps applies steps on the leader, and waits for their verdicts. It calls ready unless it returns an error.
+func (r *replica) serveSteps(ctx context.Context, steps []*batch.Step, ready batch.Ready) error {
+	level, waves := r.node.catalog.writeLevel(), 0
+	err := batch.InWaves(steps, r.nextSeq, level >= fsm.LevelBehind, func(wave []*batch.Step) error {
+		waves++
+		return r.applyWave(ctx, wave, level)
+	})
+	switch {
+	case err != nil && waves > 1:
+		return maybeApplied(err)
+	case err != nil:
+		return err
+	case slices.ContainsFunc(steps, awaitsVerdict):
+		r.awaitVerdicts(ctx, steps, ready)
+	default:
+		ready(steps)
+	}
+	return nil
+}
+
+// nextSeq is the sequence number that the next step of an instance gets, 0 if
+// there is no such instance.
+func (r *replica) nextSeq(key fsm.Key) uint64 {
+	if v, ok := r.machine.Instance(key); ok {
+		return v.Seq + 1
+	}
+	return 0
+}
+
+func (r *replica) applyWave(ctx context.Context, wave []*batch.Step, level uint32) error {
+	principal, limits := callctx.Principal(ctx), callctx.LimitsFrom(ctx)
+	cmds := make([]*statev1.Command, len(wave))
+	for i, s := range wave {
+		cmds[i] = api.StepCommand(s.Request, limits.In(s.Request.GetNamespace()))
+		cmds[i].Principal = principal
+		if s.Behind != nil && level >= fsm.LevelBehind {
+			fsm.PutBehind(cmds[i].GetStep(), api.StepCommand(s.Behind.Request, nil).GetStep(), level)
+		}
+	}
+	applied, err := r.group.ProposeAll(ctx, cmds)
+	if err != nil {
+		return inDoubt(err)
+	}
+	for i, s := range wave {
+		if res := applied[i].Result; res.Err != nil {
+			s.Err = res.Err.Detail()
+		} else {
+			s.Response = api.StepResponse(r.id, res.Value.(*fsm.StepResult))
+		}
+	}
+	return nil
+}
+
+func awaitsVerdict(s *batch.Step) bool {
+	return s.Response.GetVerdict() == typesv1.Verdict_VERDICT_PENDING && s.Response.GetHeld() == nil
+}
+
+// awaitVerdicts passes each step to ready once it has its verdict, or the node's JudgeBudget has passed.
+func (r *replica) awaitVerdicts(ctx context.Context, steps []*batch.Step, ready batch.Ready) {
+	ctx, cancel := api.JudgeContext(ctx, r.node.cfg.JudgeBudget)
+	defer cancel()
+	waiting := slices.DeleteFunc(slices.Clone(steps), func(s *batch.Step) bool { return !awaitsVerdict(s) })
+	ready(slices.DeleteFunc(slices.Clone(steps), awaitsVerdict))
+	for i, s := range waiting {
+		resp := s.Response
+		ref := fsm.StepRef{Key: s.Key(), Incarnation: resp.GetIncarnation(), Seq: resp.GetSeq()}
+		res := r.verdicts.Await(ctx, &fsm.StepResult{Ref: ref, Verdict: resp.GetVerdict(), Duplicate: resp.GetDuplicate(), Index: resp.GetIndex()}, r.machine.Answer)
+		if res.Verdict != typesv1.Verdict_VERDICT_PENDING {
+			s.Response = api.StepResponse(r.id, res)
+		}
+		ready(waiting[i : i+1])
+	}
+}

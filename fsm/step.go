@@ -1,0 +1,108 @@
+package fsm
+
+import (
+	"time"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// This file and packed_step.go have all that copies the fields of a step: from its command into the history, through a snapshot, and
+// to readers.
+
+// step is one entry of a history. Its position in the history determines its sequence number.
+type step struct {
+	// t points into a transition set of the machine if the model knows the step.
+	t    *model.Transition
+	time int64
+	given
+	verdict typesv1.Verdict
+	// timedOut is set once the next step has not come in time.
+	timedOut bool
+	// judgement is immutable. It is nil for a step that needed no judgement.
+	judgement *typesv1.Judgement
+	// origin is immutable. It is nil unless an earlier step explains why this one is forbidden.
+	origin *typesv1.Origin
+}
+
+// given has what a history keeps of a request, besides its transition.
+type given struct {
+	// eventTime is 0 if the caller gave none.
+	eventTime int64
+}
+
+func givenBy(c *statev1.Step) given { return given{eventTime: c.GetEventTime()} }
+
+// stepHash covers the fields that a retry must repeat.
+func stepHash(c *statev1.Step, time string) uint64 {
+	return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time)
+}
+
+func (st *step) record() *statev1.StepRecord {
+	return &statev1.StepRecord{Transition: transitionProto(*st.t), Time: st.time, EventTime: st.eventTime, Verdict: st.verdict, Judgement: st.judgement, Origin: st.origin, TimedOut: st.timedOut}
+}
+
+func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
+	return step{t: t, time: r.GetTime(), given: given{eventTime: r.GetEventTime()}, verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut()}
+}
+
+// StepView is one step of a history.
+type StepView struct {
+	Seq                 uint64
+	From, Action, State string
+	Time                time.Time
+	// EventTime is zero when the caller gave none.
+	EventTime time.Time
+	Outcome
+	// TimedOut is set if the next step did not come in time.
+	TimedOut  bool
+	Verdict   typesv1.Verdict
+	Judgement *typesv1.Judgement
+	// RunViolation is set when the step proves that the run of the instance violates the specification.
+	RunViolation *typesv1.RunViolation
+	// Allowed is set when the model did not know the step, but the specification allows it.
+	Allowed bool
+}
+
+// Step returns the step with the sequence number, if it is kept.
+func (v *InstanceView) Step(seq uint64) (StepView, bool) {
+	if !v.history.has(seq) {
+		return StepView{}, false
+	}
+	st := v.history.at(seq)
+	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
+	s.Outcome, s.Judgement = v.spec.outcomeAt(&v.history, v.trail, seq)
+	s.RunViolation, s.Allowed = v.spec.message(v.trail.provedBy(seq)), s.Conformance == conformance.New
+	s.EventTime = eventTime(st.eventTime)
+	return s, true
+}
+
+// HeldView is a step that is stored and waits for the steps that it follows from.
+type HeldView struct {
+	RequestID string
+	// State is empty when the specification decides where the action leads.
+	Action, State string
+	// WaitsFor has the request ids that have not arrived.
+	WaitsFor []string
+	Time     time.Time
+	// EventTime is zero when the caller gave none.
+	EventTime time.Time
+	// Until is when the hold ends. The step then gets a sequence number even if requests in WaitsFor have not
+	// arrived. But the shard reports the step as lost if the identifier has no instance by then, if the step belongs
+	// to an instance that no longer exists, or if the shard refuses the step.
+	Until time.Time
+}
+
+func (s *Shard) heldView(rec *record, st heldStep) *HeldView {
+	v := &HeldView{
+		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
+		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until),
+	}
+	if at := st.cmd.GetEventTime(); at != 0 {
+		v.EventTime = time.Unix(0, at)
+	}
+	return v
+}

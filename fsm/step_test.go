@@ -1,0 +1,37 @@
+package fsm
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/filled"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+func TestEveryFieldOfAStepIsPackedAndRestored(t *testing.T) {
+	want := filled.All(&statev1.StepRecord{})
+	r, in := newInstance()
+	in.history.first = 10
+	in.history.append(restoreStep(want, new(transitionOf(want.Transition))), 1)
+	var p packer
+	packed, ok := p.pack(r)
+	if !ok {
+		t.Fatal("the record was not packed")
+	}
+	if got := p.unpack(r.key, packed).live.history.at(10).record(); !proto.Equal(got, want) {
+		t.Errorf("got  %v\nwant %v", got, want)
+	}
+}
+
+func TestEveryFieldOfAStepIsDecoded(t *testing.T) {
+	full := filled.All(&statev1.Step{})
+	full.After = nil // which would leave the step to package proto
+	s := NewShard()
+	for _, want := range []*statev1.Step{full, {Key: &statev1.Key{Id: "nothing of the step before"}}} {
+		entry, err := decodeEntry(&s.decoder, encode(t, base, &statev1.Command{Kind: &statev1.Command_Step{Step: want}}), s)
+		if err != nil || !proto.Equal(entry.Commands[0].GetStep(), want) {
+			t.Errorf("got %v, %v; want %v", entry, err, want)
+		}
+	}
+}

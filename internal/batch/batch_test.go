@@ -1,0 +1,83 @@
+package batch
+
+import (
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/fsm"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+func drawSteps(t *rapid.T) []*spexv1.TransitionRequest {
+	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) *spexv1.TransitionRequest {
+		return &spexv1.TransitionRequest{
+			Id: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "id"), ExpectedSeq: rapid.Uint64Range(0, 4).Draw(t, "seq"),
+			Action: rapid.SampledFrom([]string{"good", "good", "good", "malformed", "refused"}).Draw(t, "action"),
+		}
+	}), 0, 12).Draw(t, "steps")
+}
+
+// lengths is a shard that only counts the steps of its instances.
+type lengths map[fsm.Key]uint64
+
+func (l lengths) next(key fsm.Key) uint64 { return l[key] + 1 }
+
+func (l lengths) apply(wave []*Step) error {
+	for _, s := range wave {
+		if want := s.Request.ExpectedSeq; s.Request.Action != "good" || want != 0 && want != l.next(s.Key()) || s.Behind != nil && s.Behind.Err != nil {
+			s.Err = &typesv1.ErrorDetail{}
+			continue
+		}
+		l[s.Key()]++
+		s.Response = &spexv1.StepResponse{Seq: l[s.Key()]}
+	}
+	return nil
+}
+
+func TestBatchIsOneStepAfterAnother(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		requests := drawSteps(t)
+		got, shard, refused := Of(requests...), lengths{}, 0
+		passed := Sift(got, func(s *Step) *typesv1.ErrorDetail {
+			if s.Request.Action == "malformed" {
+				return &typesv1.ErrorDetail{}
+			}
+			return nil
+		}, func(out []*Step) { refused += len(out) })
+		if err := InWaves(passed, shard.next, rapid.Bool().Draw(t, "linked"), shard.apply); err != nil || len(passed)+refused != len(got) {
+			t.Fatalf("%d passed and %d were refused: %v", len(passed), refused, err)
+		}
+		naive, failed := lengths{}, map[fsm.Key]bool{}
+		for i, want := range Of(requests...) {
+			if !failed[want.Key()] {
+				_ = naive.apply([]*Step{want})
+				failed[want.Key()] = want.Err != nil
+			}
+			if got[i].Response.GetSeq() != want.Response.GetSeq() || (got[i].Err != nil) != failed[want.Key()] {
+				t.Fatalf("step %d: got %v, want %v", i, got[i].Result(), want.Response)
+			}
+		}
+	})
+}
+
+func TestIndependent(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		steps, seen := Of(drawSteps(t)...), map[*Step]int{}
+		for _, part := range Independent(steps) {
+			instances := map[fsm.Key]bool{}
+			for _, s := range part {
+				seen[s]++
+				instances[s.Key()] = true
+			}
+			if len(instances) != len(part) {
+				t.Fatalf("one batch has %v", Requests(part))
+			}
+		}
+		if i := slices.IndexFunc(steps, func(s *Step) bool { return seen[s] != 1 }); i >= 0 {
+			t.Fatalf("step %d is in %d batches", i, seen[steps[i]])
+		}
+	})
+}

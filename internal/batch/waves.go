@@ -1,0 +1,105 @@
+package batch
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/fsm"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// InWaves has the steps of one shard applied, as many at a time as the rule allows. apply must set the outcomes of a wave, or
+// return an error, which ends InWaves. nextSeq returns the number that the next step of an instance gets, 0 without the instance.
+// linked is set if apply makes a step fail unless its Behind has stored the step before it.
+func InWaves(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool, apply func(wave []*Step) error) error {
+	for _, s := range steps {
+		s.Response, s.Err, s.Behind = nil, nil, nil // of an earlier attempt
+	}
+	for len(steps) > 0 {
+		wave, rest := nextWave(steps, nextSeq, linked)
+		if err := apply(wave); err != nil || len(rest) == 0 {
+			return err
+		}
+		failed := map[fsm.Key]*typesv1.ErrorDetail{}
+		for _, s := range wave {
+			if s.Err != nil {
+				failed[s.Key()] = s.Err
+			}
+		}
+		steps = slices.DeleteFunc(rest, func(s *Step) bool {
+			if before := failed[s.Key()]; before != nil {
+				s.Err = Skipped(before)
+			}
+			return s.Err != nil
+		})
+	}
+	return nil
+}
+
+// nextWave splits the remaining steps into those that can be proposed together, and the
+// rest. A step may join an earlier step of the same instance only if it must fail when the
+// earlier step fails. That holds in two cases:
+//   - The expected sequence numbers of the steps are consecutive, and begin with the
+//     instance's next number or a later one. The later step also names the request of the
+//     earlier one: another client's step may take the place of the earlier step, and then the
+//     later one would have the right number. linked is set if all nodes know such steps.
+//   - The instance has already passed the expected numbers. The shard then applies none of
+//     the steps, and at most finds that they are duplicates.
+//
+// In all other cases, the steps of an instance are proposed one by one. The first step may
+// fail because a step of another client has its number, and then the second step could still
+// succeed.
+func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, rest []*Step) {
+	if len(steps) == 1 {
+		return steps, nil
+	}
+	type chain struct {
+		step       *Step
+		last, next uint64
+		closed     bool
+	}
+	chains := make(map[fsm.Key]chain, len(steps))
+	wave = make([]*Step, 0, len(steps))
+	for _, s := range steps {
+		key, want := s.Key(), s.Request.GetExpectedSeq()
+		c, later := chains[key]
+		if !later {
+			chains[key] = chain{step: s, last: want}
+			wave = append(wave, s)
+			continue
+		}
+		if c.next == 0 {
+			c.next = max(nextSeq(key), 1)
+		}
+		chained := linked && c.last >= c.next && want == c.last+1
+		past := want != 0 && want < c.next && c.last != 0 && c.last < c.next
+		if c.closed || !chained && !past {
+			c.closed = true
+			rest = append(rest, s)
+		} else {
+			wave = append(wave, s)
+			s.Behind, c.last, c.step = c.step, want, s
+		}
+		chains[key] = c
+	}
+	return wave, rest
+}
+
+// Independent divides steps that must not affect each other into batches, in none of which an instance has two steps.
+func Independent(steps []*Step) (batches [][]*Step) {
+	if len(steps) == 1 {
+		return [][]*Step{steps}
+	}
+	for part := range slices.Chunk(steps, spec.MaxBatch) {
+		first, before := len(batches), make(map[string]int, len(part))
+		for _, s := range part {
+			id := s.Request.GetId() // without the namespace, which may not be filled in yet
+			at := first + before[id]
+			if before[id]++; at == len(batches) {
+				batches = append(batches, nil)
+			}
+			batches[at] = append(batches[at], s)
+		}
+	}
+	return batches
+}

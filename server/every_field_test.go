@@ -1,0 +1,143 @@
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/spexio/spex/backup"
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/filled"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// steering has the fields of a request that only say where its step goes. A history must have every other field, under the
+// same name.
+var steering = []protoreflect.Name{"namespace", "id", "request_id", "incarnation", "after"}
+
+// renamed has the fields that a history calls otherwise.
+var renamed = map[protoreflect.Name]protoreflect.Name{"to_state": "state", "expected_seq": "seq"}
+
+// The test follows the schema: it fails if any entrance, the way between nodes, a snapshot or a backup forgets a field.
+func TestEveryFieldAlongEveryEntrance(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	dial := func(s *Server) *client.Client {
+		noError(t, s.Ready(ctx))
+		c, err := client.Dial(ctx, client.Options{Addresses: []string{s.Addr()}, Namespace: "namespace"})
+		noError(t, err)
+		t.Cleanup(func() { _ = c.Close() })
+		return c
+	}
+	first := startOne(t, func(cfg *Config) { cfg.Gossip = "127.0.0.1:0" })
+	c := dial(first)
+	_, err := c.ApplySpecification(ctx, bell())
+	noError(t, err)
+	begun, err := c.Init(ctx, "bell", "id")
+	noError(t, err)
+	// There is one shard, so one of the two nodes forwards.
+	second := startOne(t, func(cfg *Config) {
+		cfg.Name, cfg.Expect, cfg.Gossip, cfg.Join = "n2", 0, "127.0.0.1:0", []string{first.GossipAddr()}
+	})
+	var sent []*spexv1.TransitionRequest
+	for node, s := range []*Server{first, second} {
+		conn, err := grpc.NewClient(s.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+		noError(t, err)
+		defer conn.Close()
+		entrances := stepEntrances(ctx, t, dial(s), spexv1.NewInstanceServiceClient(conn))
+		maps.Copy(entrances, httpEntrances(t, "http://"+s.HTTPAddr()))
+		for name, send := range entrances {
+			r := filled.All(&spexv1.TransitionRequest{})
+			r.RequestId, r.ExpectedSeq = fmt.Sprint(name, node), uint64(len(sent)+2)
+			if d := send(proto.CloneOf(r)); !strings.Contains(d.GetMessage(), "together with expected_seq") {
+				t.Errorf("%s lost after or expected_seq: %v", r.RequestId, d)
+			}
+			r.After, r.Incarnation = nil, begun.Incarnation+1
+			if d := send(proto.CloneOf(r)); d.GetReason() != typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND {
+				t.Errorf("%s lost the incarnation: %v", r.RequestId, d)
+			}
+			r.Incarnation = begun.Incarnation
+			for range 2 { // without its request id, the second would have a wrong number
+				if d := send(proto.CloneOf(r)); d != nil {
+					t.Fatalf("%s: %v", r.RequestId, d)
+				}
+			}
+			sent = append(sent, r)
+		}
+	}
+	wantHistory(ctx, t, c, sent)
+
+	dir, silent := backup.Dir(t.TempDir()), func(int) {}
+	m, err := backup.Create(ctx, c, dir, time.Now, silent)
+	noError(t, err)
+	restored := dial(startOne(t, func(*Config) {}))
+	_, err = backup.Restore(ctx, restored, dir, m.Name, backup.RestoreOptions{Progress: silent})
+	noError(t, err)
+	wantHistory(ctx, t, restored, sent)
+}
+
+func wantHistory(ctx context.Context, t *testing.T, c *client.Client, sent []*spexv1.TransitionRequest) {
+	t.Helper()
+	var steps []protoreflect.Message
+	for step, err := range c.History(ctx, "id") {
+		noError(t, err)
+		steps = append(steps, step.ProtoReflect())
+	}
+	if len(steps) != len(sent)+1 {
+		t.Fatalf("the history has %d steps after %d requests", len(steps), len(sent))
+	}
+	for i, r := range sent {
+		for f, want := range r.ProtoReflect().Range {
+			kept := steps[i+1].Descriptor().Fields().ByName(cmp.Or(renamed[f.Name()], f.Name()))
+			if !slices.Contains(steering, f.Name()) && (kept == nil || !steps[i+1].Get(kept).Equal(want)) {
+				t.Errorf("%s lost %s: %v", r.RequestId, f.Name(), steps[i+1].Interface())
+			}
+		}
+	}
+}
+
+// httpEntrances are stepEntrances whose errors have the whole body as their message.
+func httpEntrances(t *testing.T, url string) map[string]stepEntrance {
+	web := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+	post := func(path, kind, format string) stepEntrance {
+		return func(r *spexv1.TransitionRequest) *typesv1.ErrorDetail {
+			step, err := protojson.Marshal(r)
+			noError(t, err)
+			resp, err := web.Post(url+path, "application/"+kind, bytes.NewReader(fmt.Appendf(nil, format, step)))
+			noError(t, err)
+			body, err := io.ReadAll(resp.Body)
+			noError(t, errors.Join(err, resp.Body.Close()))
+			if bytes.Contains(body, []byte(`"conformance"`)) {
+				return nil
+			}
+			d := &typesv1.ErrorDetail{Message: string(body)}
+			for name, reason := range typesv1.Reason_value {
+				if strings.Contains(d.Message, name) {
+					d.Reason = typesv1.Reason(reason)
+				}
+			}
+			return d
+		}
+	}
+	return map[string]stepEntrance{
+		"HTTP":        post("/v1/namespaces/namespace/instances/id/transitions", "json", "%s"),
+		"HTTP-batch":  post("/v1/transitions:batch", "json", `{"transitions": [%s]}`),
+		"HTTP-stream": post("/v1/transitions:stream", "x-ndjson", "%s"),
+	}
+}

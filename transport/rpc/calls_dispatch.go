@@ -1,0 +1,147 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/batch"
+	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/codec"
+	"github.com/spexio/spex/internal/frames"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// begin begins the calls of a stream message.
+func (t *callStream) begin(data []byte) error {
+	arrived := t.api.opts.Now()
+	t.api.crowd.arrived(t, arrived)
+	var steps []*batch.Step
+	err := frames.Split(data, func(f frames.Frame) error {
+		t.answered(-1)
+		if f.Field != callTransition {
+			t.callInTurn(f, arrived)
+			return nil
+		}
+		req := &spexv1.TransitionRequest{}
+		if err := decodeCall(f.Message, req); err != nil {
+			t.refuse(f.Tag, err)
+			return nil
+		}
+		t.causes.addTo(req)
+		steps = append(steps, &batch.Step{Request: req, Tag: f.Tag})
+		return nil
+	})
+	for _, part := range batch.Independent(steps) {
+		t.workers.Go(func() { t.takeSteps(part, arrived) })
+	}
+	return err
+}
+
+func decodeCall(data []byte, req proto.Message) error {
+	if err := codec.Unmarshal(data, req); err != nil {
+		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the call cannot be decoded: %v", err)
+	}
+	return nil
+}
+
+// takeSteps answers calls of single steps.
+func (t *callStream) takeSteps(steps []*batch.Step, arrived time.Time) {
+	const method = spexv1.InstanceService_Calls_FullMethodName
+	ctx, cancel := t.api.withDeadline(t.ctx, method)
+	defer cancel()
+	ctx, ended := t.api.slow.watch(ctx, t.api.opts.Now, spexv1.InstanceService_Transition_FullMethodName, arrived)
+	defer ended(ctx)
+	err := t.api.guarded(method, func() error {
+		if t.api.takeSteps(ctx, method, steps, func(done []*batch.Step) { t.answerSteps(done, arrived) }) {
+			t.stray.Set()
+		}
+		return nil
+	})
+	if err != nil { // nobody knows which of the calls have their answers
+		t.fail()
+	}
+}
+
+// answerSteps sends outcomes, without the fields that the requests had.
+func (t *callStream) answerSteps(steps []*batch.Step, arrived time.Time) {
+	t.api.metrics.observeSteps(steps, t.api.opts.Now().Sub(arrived))
+	t.answers.Together(func(add frames.Adder) {
+		for _, s := range steps {
+			if s.Err != nil {
+				t.answer(add, s.Tag, answerError, s.Err)
+				continue
+			}
+			s.Response.Namespace, s.Response.Id, s.Response.Action = "", "", ""
+			if s.Request.ToState != "" {
+				s.Response.State = ""
+			}
+			t.answer(add, s.Tag, answerStep, s.Response)
+		}
+	})
+	t.answered(len(steps))
+}
+
+// callInTurn has a worker answer a call. While other streams are busy too, the call waits for its turn.
+func (t *callStream) callInTurn(f frames.Frame, arrived time.Time) {
+	call := func() {
+		if field, answer, err := t.dispatch(f); err != nil {
+			t.refuse(f.Tag, err)
+		} else {
+			t.answerOne(f.Tag, field, answer)
+		}
+	}
+	if t.api.crowd.busy(arrived) {
+		t.turns.start(&t.api.opts.Lifecycle.helpers, call)
+		return
+	}
+	t.workers.Go(call)
+}
+
+// dispatch has the method of the same name answer a call.
+func (t *callStream) dispatch(f frames.Frame) (field protowire.Number, answer proto.Message, err error) {
+	switch f.Field {
+	case callInit:
+		resp, err := callMethod(t, spexv1.InstanceService_InitInstance_FullMethodName, f.Message, &spexv1.InitInstanceRequest{}, t.api.InitInstance)
+		return answerStep, resp, err
+	case callBatch:
+		resp, err := callMethod(t, spexv1.InstanceService_TransitionBatch_FullMethodName, f.Message, &spexv1.TransitionBatchRequest{}, t.api.TransitionBatch)
+		return answerBatch, resp, err
+	case callDelete:
+		resp, err := callMethod(t, spexv1.InstanceService_DeleteInstance_FullMethodName, f.Message, &spexv1.DeleteInstanceRequest{}, t.api.DeleteInstance)
+		return answerDelete, resp, err
+	}
+	return 0, nil, &fsm.Error{Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
+		Message: "this node does not know the call: send it as a call of its own, or upgrade the node"}
+}
+
+// callMethod decodes a request, and calls a method with the same deadline, checks and metrics as for
+// a call outside of a stream.
+func callMethod[Req, Resp proto.Message](t *callStream, name string, data []byte, req Req, method func(context.Context, Req) (Resp, error)) (resp Resp, err error) {
+	if err := decodeCall(data, req); err != nil {
+		return resp, err
+	}
+	start, nameless := t.api.opts.Now(), lacksRequestID(req)
+	ctx, cancel := t.api.withDeadline(t.ctx, name)
+	defer cancel()
+	ctx = callctx.WithLimits(ctx, t.caller.Limits(name))
+	ctx, ended := t.api.slow.watch(ctx, t.api.opts.Now, name, start)
+	defer ended(ctx)
+	err = t.api.guarded(name, func() (err error) {
+		if err := t.caller.Check(name, req); err != nil {
+			return err
+		}
+		if resp, err = method(ctx, req); err != nil {
+			t.caller.Refused(name, err)
+		}
+		return err
+	})
+	if nameless {
+		err = withoutRequestID(err)
+	}
+	return resp, t.api.finishCall(name, start, err)
+}
