@@ -22,7 +22,7 @@ func (n *Node) Note(name string) []byte { return n.catalog.machine.Note(name) }
 
 // KeepNote keeps a value in the catalog for the next leaders. It fails unless this node leads the catalog.
 func (n *Node) KeepNote(ctx context.Context, name string, value []byte) error {
-	cmd := &statev1.Command{Principal: "spex/notes", Kind: &statev1.Command_KeepNote{KeepNote: &statev1.Note{Name: name, Value: value}}}
+	cmd := &statev1.Command{Principal: "spex/notes", Kind: &statev1.Command_KeepNote{KeepNote: &statev1.Note{Name: name, Value: value, Erasure: n.erasureKnownTo(ctx)}}}
 	resp, err := n.catalog.proposeHere(ctx, cmd)
 	if err != nil {
 		return err

@@ -76,11 +76,14 @@ func (n *Node) Confirm(ctx context.Context, req *peerv1.ConfirmRequest) (*peerv1
 	return resp, nil
 }
 
-// PeerStatus returns what this node knows about its groups, or only its time, or its disk
-// space and memory, if the request asks for that.
+// PeerStatus returns what this node knows about its groups, or only its time, its disk
+// space and memory, or how far it has purged its files, if the request asks for that.
 func (n *Node) PeerStatus(_ context.Context, req *peerv1.StatusRequest) (*peerv1.StatusResponse, error) {
 	if req.GetTimeOnly() {
 		return &peerv1.StatusResponse{TimeUnixNano: n.cfg.Now().UnixNano()}, nil
+	}
+	if req.GetPurgeOnly() {
+		return n.purger.status(), nil
 	}
 	if req.GetSpaceOnly() {
 		return &peerv1.StatusResponse{Space: n.space.Message(), Memory: n.ram.Message()}, nil

@@ -75,8 +75,8 @@ func (n *Node) DeleteMatching(ctx context.Context, req *spexv1.DeleteMatchingReq
 			break
 		}
 	}
-	if resp.Deleted > 0 {
-		n.audit(ctx, "a caller deleted instances by an expression", "namespace", req.GetNamespace(), "deleted", resp.Deleted, "where", req.GetWhere())
+	if resp.Deleted > 0 { // the expression often has personal data, so the log does not get it
+		n.audit(ctx, "a caller deleted instances by an expression", "namespace", req.GetNamespace(), "deleted", resp.Deleted)
 	}
 	return resp, nil
 }

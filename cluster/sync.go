@@ -66,6 +66,9 @@ func (r *replica) syncOnce(ctx context.Context) (more bool, err error) {
 	if loading, err := r.followRestore(ctx); loading {
 		return false, err
 	}
+	if err := r.followErasures(ctx); err != nil {
+		return false, err
+	}
 	more, err = r.sendOutbox(ctx)
 	if err != nil {
 		return false, err
@@ -88,7 +91,7 @@ func (r *replica) syncOnce(ctx context.Context) (more bool, err error) {
 // outbox until the shard has logged that the catalog has them. more reports that there are
 // further items to send.
 func (r *replica) sendOutbox(ctx context.Context) (more bool, err error) {
-	report := &statev1.ReportShard{Shard: r.id}
+	report := &statev1.ReportShard{Shard: r.id, Erasure: r.machine.Erased().Number}
 	size := 0
 	items := r.machine.Outbox(1000)
 	for _, item := range items {

@@ -106,7 +106,7 @@ func parseOrNewCursor(token, clusterID string, shards uint32) (*cursor, error) {
 func (w *watch) readRequest(after uint64) *peerv1.ReadReportsRequest {
 	return &peerv1.ReadReportsRequest{
 		AfterId: &after, Namespace: w.req.GetNamespace(), Specs: w.req.GetSpecs(), Kinds: w.req.GetKinds(),
-		Since: w.at.since, Limit: watchPage, WaitNanos: int64(watchWait),
+		Since: w.at.since, Limit: watchPage, WaitNanos: int64(watchWait), Erasure: w.node.catalog.machine.Erased().Number,
 	}
 }
 

@@ -35,6 +35,7 @@ type reportSource struct {
 	machine interface {
 		Reports(after uint64, filter fsm.ReportFilter, limit int) fsm.ReportPage
 		LastReport() uint64
+		Erased() fsm.ErasureMark
 	}
 	// reported fires when there may be new reports.
 	reported *signal.Broadcast
@@ -71,6 +72,9 @@ func (r *reportSource) serve(ctx context.Context, req *peerv1.ReadReportsRequest
 			return nil, err
 		}
 		return &peerv1.ReadReportsResponse{ThroughId: r.machine.LastReport()}, nil
+	}
+	if r.machine.Erased().Number < req.GetErasure() {
+		return nil, r.node.unavailable("the replica of group %d on this node has not applied the last erasure yet", r.id)
 	}
 	filter := fsm.ReportFilter{Namespace: req.GetNamespace(), Specs: req.GetSpecs(), Kinds: req.GetKinds(), Since: req.GetSince()}
 	limit := min(max(int(req.GetLimit()), 1), watchPage)

@@ -40,6 +40,8 @@ type Catalog struct {
 	// changes has the records of who changed what, the oldest first.
 	changes callers.Log
 	notes   notes.Notes
+	// erasures wait for shards, the oldest first. They are replaced, never changed.
+	erasures []*statev1.PendingErasure
 	placing
 	recovery
 }
@@ -50,8 +52,8 @@ type CatalogResult struct {
 	// Version depends on the command. It is the version of the specification for ApplySpecification,
 	// IntroduceSpecification, DeleteSpecification and RetireSpecification, the version of the model for
 	// ImportModel and for reviews, the mode revision for ChangeModelMode and FinishSeal, the version of the
-	// pending deviations for JudgeDeviation, and the feature level for RaiseFeatureLevel. It is 0 for all other
-	// commands.
+	// pending deviations for JudgeDeviation, the feature level for RaiseFeatureLevel, and the number of an Erasure.
+	// It is 0 for all other commands.
 	Version uint64
 	// Changed reports whether the command changed the state.
 	Changed bool
@@ -132,6 +134,8 @@ func (c *Catalog) applyCommand(cmd *statev1.Command) Result {
 		return c.applyRevokeToken(kind.RevokeToken)
 	case *statev1.Command_KeepNote:
 		return c.applyKeepNote(kind.KeepNote)
+	case *statev1.Command_Erase:
+		return c.applyErase(kind.Erase)
 	}
 	if res, ok := c.placementCommand(cmd); ok {
 		return res
@@ -147,7 +151,7 @@ func (c *Catalog) supports(cmd *statev1.Command) bool {
 		*statev1.Command_AcceptDeviations, *statev1.Command_RejectDeviations, *statev1.Command_WithdrawAcceptances,
 		*statev1.Command_ChangeSettings, *statev1.Command_RetireSpecification,
 		*statev1.Command_RaiseFeatureLevel, *statev1.Command_IntroduceSpecification, *statev1.Command_FinishSeal,
-		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote,
+		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote, *statev1.Command_Erase,
 		*statev1.Command_BeginRestore, *statev1.Command_EndRestore, *statev1.Command_RestoreRecords, *statev1.Command_RecordBackup,
 		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode, *statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
 		return true

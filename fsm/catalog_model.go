@@ -281,6 +281,7 @@ func (c *Catalog) applyChangeMode(g *statev1.ChangeModelMode, principal string) 
 func (c *Catalog) applyReport(r *statev1.ReportShard) Result {
 	changed := false
 	grown := map[*catalogModel]uint32{}
+	overtaken := len(r.GetItems()) > 0 && c.overtaken(r.GetErasure())
 	for _, item := range r.GetItems() {
 		m, ok := c.models.Get(&catalogModel{key: SpecKeyOf(item.GetSpec())})
 		if !ok {
@@ -298,6 +299,9 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) Result {
 		if d := item.GetDeviation(); d != nil {
 			if _, ok := m.deviations.Get(&deviation{t: t}); !ok && m.deviations.Len() < MaxDeviations {
 				ref := StepRefOf(d.GetFirst())
+				if overtaken {
+					ref.ID = erasedID
+				}
 				m.addDeviation(&deviation{
 					t: t, verdict: d.GetVerdict(), reason: d.GetReason(), explanation: d.GetExplanation(), grade: d.GetGrade(), count: 1,
 					first: ref, firstAt: d.GetTimeUnixNano(), last: ref, lastAt: d.GetTimeUnixNano(),
@@ -332,6 +336,7 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) Result {
 	for _, key := range r.GetDropped() {
 		changed = c.droppedBy(SpecKeyOf(key), r.GetShard()) || changed
 	}
+	changed = c.confirmErasures(r.GetShard(), r.GetErasure()) || changed
 	return c.done(0, changed)
 }
 

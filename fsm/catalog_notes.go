@@ -1,6 +1,9 @@
 package fsm
 
-import statev1 "github.com/spexio/spex/proto/spex/state/v1"
+import (
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
 
 // LevelNotes is the first feature level at which the catalog keeps notes; see package notes.
 const LevelNotes = 4
@@ -14,6 +17,9 @@ func (c *Catalog) Note(name string) []byte {
 }
 
 func (c *Catalog) applyKeepNote(n *statev1.Note) Result {
+	if c.overtaken(n.GetErasure()) {
+		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the note %q is from before an erasure: read it again", n.GetName())
+	}
 	changed, err := c.notes.Keep(n)
 	if err != nil {
 		return Result{Err: err}

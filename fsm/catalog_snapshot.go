@@ -26,7 +26,8 @@ func (c *Catalog) Snapshot() Snapshot {
 	}
 	header.PlacementPaused, header.DeadAfterNanos = c.paused, int64(c.deadAfter)
 	header.Restore, header.LastBackup = c.restore, c.backup
-	states := c.states
+	header.Erasure, header.ErasureIndex = c.erased.Number, c.erased.Index
+	states, erasures := c.states, c.erasures
 	stage, placements, nodes, specs := c.stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
 	log := c.reports.Clone()
 	tokens, changes, notes := c.holders.Tokens(), c.changes, c.notes
@@ -79,6 +80,11 @@ func (c *Catalog) Snapshot() Snapshot {
 		}
 		for _, t := range tokens {
 			if err := emit(&statev1.Record{Kind: &statev1.Record_Token{Token: t}}); err != nil {
+				return err
+			}
+		}
+		for _, p := range erasures {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_Erasure{Erasure: p}}); err != nil {
 				return err
 			}
 		}
@@ -138,6 +144,7 @@ func (c *Catalog) Restore(r io.Reader) error {
 	c.specs, c.models = next.specs, next.models
 	c.holders, c.changes, c.holdersChanged = next.holders, next.changes, next.applied
 	c.placing, c.recovery, c.notes = next.placing, next.recovery, next.notes
+	c.erased, c.erasures = next.erased, next.erasures
 	return nil
 }
 
@@ -185,6 +192,7 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 		b.shards, b.replicas, b.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
 		b.settings = SettingsOf(h.GetSettings())
 		b.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: b.settings.ReportRetention, Lost: h.GetLostReports()})
+		b.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		b.paused, b.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
 		b.recovery = recovery{h.GetRestore(), h.GetLastBackup()}
 		if b.clusterID != "" {
@@ -243,9 +251,11 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 	case *statev1.Record_Change:
 		b.changes.Add(callers.ChangeOf(kind.Change))
 	case *statev1.Record_Note:
-		if res := b.applyKeepNote(kind.Note); res.Err != nil {
-			return res.Err
+		if _, err := b.notes.Keep(kind.Note); err != nil {
+			return err
 		}
+	case *statev1.Record_Erasure:
+		b.erasures = append(b.erasures, kind.Erasure)
 	case *statev1.Record_Review, *statev1.Record_ModelEvent:
 		return b.restoreReview(r)
 	default:

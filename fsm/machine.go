@@ -65,6 +65,7 @@ type machine struct {
 	// ledTerm is the newest term whose Lead command was applied.
 	ledTerm uint64
 	stage   stage.Stage
+	erased  ErasureMark
 	// level is the feature level of the entry that is being applied. The machine must not use a feature that is
 	// newer than this level: a replica of an older release applies the same entry and would reach another state.
 	// From LevelLookup on, the level of a shard never falls, and is part of its state.

@@ -42,6 +42,8 @@ type Shard struct {
 	reports    reports.Log
 	retention  retention
 	restore    restore
+	// erasedBegins takes the place of tombstones for erased instances.
+	erasedBegins erasedBegins
 	// deadlines has the groups of instances that have a deadline. It is computed from the records, so snapshots
 	// leave it out.
 	deadlines *btree.BTreeG[*deadlineGroup]
@@ -220,14 +222,21 @@ func (s *Shard) applyCommand(cmd *statev1.Command) Result {
 	}
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_InitInstance:
+		if err := s.refuseErased(kind.InitInstance.GetKey(), kind.InitInstance.GetRequestId()); err != nil {
+			return Result{Err: err}
+		}
 		return s.applyInit(kind.InitInstance)
 	case *statev1.Command_Step:
 		return s.applyStep(kind.Step)
 	case *statev1.Command_RecordVerdict:
+		s.markIfErased(kind.RecordVerdict.GetStep().GetKey())
 		return s.applyVerdict(kind.RecordVerdict)
 	case *statev1.Command_DeleteInstance:
 		return s.applyDelete(kind.DeleteInstance)
 	case *statev1.Command_MockInstance:
+		if err := s.refuseErased(kind.MockInstance.GetKey(), kind.MockInstance.GetRequestId()); err != nil {
+			return Result{Err: err}
+		}
 		return s.applyMock(kind.MockInstance)
 	case *statev1.Command_InstallSpecification:
 		return s.applyInstall(kind.InstallSpecification)
@@ -238,15 +247,20 @@ func (s *Shard) applyCommand(cmd *statev1.Command) Result {
 	case *statev1.Command_AcknowledgeOutbox:
 		return s.applyAcknowledge(kind.AcknowledgeOutbox)
 	case *statev1.Command_FireTimeout:
+		s.markIfErased(kind.FireTimeout.GetStep().GetKey())
 		return s.applyFire(kind.FireTimeout)
 	case *statev1.Command_PruneInstance:
+		s.markIfErased(kind.PruneInstance.GetStep().GetKey())
 		return s.applyPrune(kind.PruneInstance)
 	case *statev1.Command_SetRetention:
 		return s.applyRetention(kind.SetRetention)
 	case *statev1.Command_DropSpecification:
 		return s.applyDrop(kind.DropSpecification)
 	case *statev1.Command_EndHold:
+		s.markIfErased(kind.EndHold.GetKey())
 		return s.applyEndHold(kind.EndHold)
+	case *statev1.Command_Erase:
+		return s.applyErase(kind.Erase)
 	}
 	panic("supports accepts a command that Shard.applyCommand does not handle")
 }
@@ -257,7 +271,7 @@ func (s *Shard) supports(cmd *statev1.Command) bool {
 		*statev1.Command_DeleteInstance, *statev1.Command_MockInstance, *statev1.Command_InstallSpecification, *statev1.Command_ExtendModel,
 		*statev1.Command_SetModelMode, *statev1.Command_AcknowledgeOutbox,
 		*statev1.Command_FireTimeout, *statev1.Command_PruneInstance, *statev1.Command_SetRetention, *statev1.Command_DropSpecification, *statev1.Command_EndHold,
-		*statev1.Command_FollowRestore, *statev1.Command_RestoreRecords:
+		*statev1.Command_FollowRestore, *statev1.Command_RestoreRecords, *statev1.Command_Erase:
 		return true
 	}
 	return false
@@ -278,6 +292,7 @@ func (s *Shard) begin(commands int) {
 	s.lastLevel = s.level
 	s.records.packIdle(commands)
 	s.expire(commands)
+	s.expireErased()
 }
 
 // expire forgets overdue tombstones. For each entry it forgets a bounded number, so that no entry takes long, but

@@ -24,10 +24,11 @@ func (s *Shard) Snapshot() Snapshot {
 	}
 	header.RequestWindowNanos, header.Tombstones, header.ForgottenThrough = int64(s.retention.window), s.retention.tombstones, s.retention.forgotten
 	header.Restore, header.RestoredAt = s.restore.state, s.restore.ended
+	header.Erasure, header.ErasureIndex = s.erased.Number, s.erased.Index
 	if s.level >= LevelLookup {
 		header.FeatureLevel = s.level
 	}
-	stage := s.stage.Clone()
+	stage, erased := s.stage.Clone(), s.erasedBegins.batches
 	specs := s.sortedSpecs()
 	for i, p := range specs {
 		specs[i] = p.clone()
@@ -62,6 +63,11 @@ func (s *Shard) Snapshot() Snapshot {
 			return emit(&statev1.Record{Kind: &statev1.Record_Outbox{Outbox: o}})
 		}); err != nil {
 			return err
+		}
+		for _, batch := range erased {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_ErasedRequests{ErasedRequests: batch}}); err != nil {
+				return err
+			}
 		}
 		return log.Each(func(r *statev1.ReportRecord) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Report{Report: r}})

@@ -31,6 +31,7 @@ func (s *Shard) Restore(r io.Reader) error {
 	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
 	s.deadlines, s.soonest, s.retention, s.tallies = next.deadlines, next.soonest, next.retention, next.tallies
 	s.restore, s.level, s.lastLevel = next.restore, next.level, next.level
+	s.erased, s.erasedBegins = next.erased, next.erasedBegins
 	return nil
 }
 
@@ -121,6 +122,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		})
 		b.retention = retention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
 		b.restore.set(h.GetRestore(), h.GetRestoredAt())
+		b.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		return nil
 	}
 	switch kind := r.GetKind().(type) {
@@ -178,6 +180,8 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 			return nil
 		}
 		b.outbox.Set(kind.Outbox)
+	case *statev1.Record_ErasedRequests:
+		b.erasedBegins.add(kind.ErasedRequests)
 	case *statev1.Record_Report:
 		b.reports.Restore(kind.Report)
 	default:

@@ -38,6 +38,12 @@ http:
       post: /v1/namespaces/{namespace}/instances:delete
       body: "*"
 
+    - selector: spex.v1.ErasureService.EraseInstances
+      post: /v1/namespaces/{namespace}/instances:erase
+      body: "*"
+    - selector: spex.v1.ErasureService.GetErasure
+      get: /v1/namespaces/{namespace}/erasure
+
     - selector: spex.v1.SpecificationService.GetSpecification
       get: /v1/namespaces/{namespace}/specifications/{name}
     - selector: spex.v1.SpecificationService.ListSpecifications

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"time"
 
 	"github.com/spexio/spex/cluster"
@@ -23,5 +24,5 @@ func (s *Server) newNotifier() *webhook.Sender {
 
 // notify tells the receiver about deviations and timeouts, whenever this node leads the catalog.
 func (s *Server) notify(sender *webhook.Sender, node *cluster.Node) {
-	s.task(func() { sender.Run(s.ctx, node) })
+	s.task(func() { node.RunBetweenErasures(s.ctx, func(ctx context.Context) { sender.Run(ctx, node) }) })
 }

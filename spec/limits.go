@@ -22,6 +22,8 @@ const (
 const (
 	// MaxIdentifierBytes bounds the identifier of an instance.
 	MaxIdentifierBytes = 512
+	// MaxErased bounds the identifiers in one request for an erasure, so that they fit in a log entry.
+	MaxErased = 200
 	// MaxNameBytes bounds the name of a state or an action.
 	MaxNameBytes = 256
 	// MaxNamespaceBytes bounds the name of a namespace.

@@ -64,6 +64,9 @@ var Methods = map[string]Method{
 	spexv1.ModelService_ListModelHistory_FullMethodName: {Role: auth.Reader, Place: Named},
 	spexv1.ModelService_GetGraph_FullMethodName:         {Role: auth.Reader, Place: Named},
 
+	spexv1.ErasureService_EraseInstances_FullMethodName: {Role: auth.Owner, Place: Filtered},
+	spexv1.ErasureService_GetErasure_FullMethodName:     {Role: auth.Owner, Place: Filtered},
+
 	spexv1.WatchService_Watch_FullMethodName: {Role: auth.Reader, Place: Filtered},
 
 	spexv1.ClusterService_GetVersion_FullMethodName:           {Role: auth.Anybody},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/auth"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // defaultNamespace is the namespace of a request that names none.
@@ -55,7 +56,8 @@ func (d *Denied) Grant() *typesv1.Grant {
 
 func (d *Denied) Error() string {
 	grant := auth.FormatGrant(d.Grant())
-	if d.Spec == "" && d.Namespace != auth.Everywhere {
+	erases := path.Dir(d.Method) == "/"+spexv1.ErasureService_ServiceDesc.ServiceName // that needs the whole namespace
+	if d.Spec == "" && d.Namespace != auth.Everywhere && !erases {
 		grant += " (or " + grant + "/SPECIFICATION, for one specification)"
 	}
 	return fmt.Sprintf("%s needs the grant %s", path.Base(d.Method), grant)

@@ -149,6 +149,15 @@ func lineFor(c string) (slog.Level, string) {
 	return slog.LevelWarn, "an instance took a step that its specification does not allow"
 }
 
+// ForgetInstances keeps the identifiers that the Log has seen so far out of its later lines.
+func (l *Log) ForgetInstances() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.logged {
+		r.last.ID = ""
+	}
+}
+
 // Run logs the numbers of repetitions at intervals, until ctx ends.
 func (l *Log) Run(ctx context.Context) {
 	ticker := time.NewTicker(repeatEvery)

@@ -36,6 +36,7 @@ func newInstanceCommand(a *cli.App) *cobra.Command {
 		newInstanceGetCommand(a),
 		newInstanceListCommand(a),
 		newInstanceDeleteCommand(a),
+		newInstanceEraseCommand(a),
 	)
 }
 

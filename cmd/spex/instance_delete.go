@@ -22,7 +22,10 @@ func newInstanceDeleteCommand(a *cli.App) *cobra.Command {
 With --where instead of an ID, delete all instances for which a CEL expression is
 true; --spec, --state and --stuck narrow the selection. Without --yes the command
 counts the instances and deletes nothing. An instance that takes a step after it
-matched is not deleted. An interrupted run can be repeated.`,
+matched is not deleted. An interrupted run can be repeated.
+
+Deviations, reports and Raft logs still name a deleted instance. To remove personal
+data, use 'spex instance erase' instead.`,
 		Example: `  spex instance delete order-17
   spex instance delete --where 'state == "cancelled" && age > duration("720h")'
   spex instance delete --where 'meta.customer == "test"' --yes`,

@@ -21,6 +21,7 @@ var jsonCommands = []jsonSection{
 		"With `--stuck` it also has identifiers that have only held steps: their `spec` and `state` are empty, and their `seq` is 0."},
 	{"instance delete", "main.deletedJSON", ""},
 	{"instance delete --where", "main.deletedMatchingJSON", ""},
+	{"instance erase", "main.erasureJSON", ""},
 	{"model list", "[]main.modelJSON", "It is sorted by specification."},
 	{"model get", "main.modelContentJSON", ""},
 	{"model seal", "main.modelSealedJSON", ""},

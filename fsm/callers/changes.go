@@ -78,6 +78,21 @@ func (l *Log) Each(f func(Change) error) error {
 	return nil
 }
 
+// RewriteReasons replaces the reasons that people gave for their reviews in a namespace.
+func (l *Log) RewriteReasons(namespace string, rewrite func(string) string) {
+	for i := range l.list.Len() {
+		c := *l.list.At(i)
+		head, reason, ok := strings.Cut(c.Detail, ": ")
+		if !ok || c.Namespace != namespace {
+			continue
+		}
+		if next := rewrite(reason); next != reason {
+			c.Detail = head + ": " + next
+			l.list.Set(i, c)
+		}
+	}
+}
+
 // Done is the effect of a command, as far as its record needs it.
 type Done struct {
 	Version        uint64
@@ -130,6 +145,8 @@ func (c *Change) describe(cmd *statev1.Command, done Done) bool {
 	case *statev1.Command_RejectDeviations:
 		r := kind.RejectDeviations
 		return ofModel("deviations rejected", r.GetSpec(), ", %d transitions, for %s: %s", len(r.GetTransitions()), r.GetOwner(), r.GetReason())
+	case *statev1.Command_Erase:
+		return about("instances erased", kind.Erase.GetNamespace(), "", "erasure=%d identifiers=%d", done.Version, len(kind.Erase.GetInstances()))
 	case *statev1.Command_ChangeSettings:
 		return about("settings changed", "", "", "%s", settingsText(kind.ChangeSettings))
 	case *statev1.Command_SetNodeState:

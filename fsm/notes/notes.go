@@ -1,5 +1,5 @@
 // Package notes keeps what tasks of the catalog's leader must remember for the next leader. The notes are
-// part of the replicated state, which does not look into them.
+// part of the replicated state, which looks into them only for an erasure.
 package notes
 
 import (

@@ -64,10 +64,14 @@ type Source interface {
 
 // put adds a report to its class. Reports arrive in the order of their ids.
 func (l *Log) put(r *statev1.ReportRecord) class {
-	raw, _ := proto.Marshal(r) // never fails: every string comes from another message
 	c := l.classOf(r.GetKind())
-	l.kept[c].Load(entry{id: r.GetId(), time: r.GetTime(), kind: r.GetKind(), raw: string(raw)})
+	l.kept[c].Load(encode(r))
 	return c
+}
+
+func encode(r *statev1.ReportRecord) entry {
+	raw, _ := proto.Marshal(r) // never fails: every string comes from another message
+	return entry{id: r.GetId(), time: r.GetTime(), kind: r.GetKind(), raw: string(raw)}
 }
 
 // report returns a new message with the report.

@@ -94,6 +94,10 @@
 // after its first step, the next Open finishes it. For the catalog the rename is the
 // first step.
 //
+// Purge: it removes only what the replica no longer depends on. The catalog's log is
+// copied under a temporary name, synced and renamed while appends wait. A purge that a
+// crash interrupted is repeated.
+//
 // # Checks
 //
 // Open refuses a directory that is in use, that belongs to another cluster or node, or

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -15,7 +16,9 @@ import (
 // entry's checksum to the entry's extensions.
 type boltLog struct {
 	group uint32
-	db    *raftboltdb.BoltStore
+	// replacing guards db against readers while Group.rewriteLog replaces it. logStore.writeMu keeps writers out.
+	replacing sync.RWMutex
+	db        *raftboltdb.BoltStore
 }
 
 const boltSealLen = 1 + 4 // version, crc32c
@@ -57,6 +60,8 @@ func (b *boltLog) put(logs []*raft.Log) error {
 func (b *boltLog) deleteRange(from, to uint64) error { return b.db.DeleteRange(from, to) }
 
 func (b *boltLog) get(index uint64, l *raft.Log) error {
+	b.replacing.RLock()
+	defer b.replacing.RUnlock()
 	var got raft.Log
 	if err := b.db.GetLog(index, &got); err != nil {
 		if err == raft.ErrLogNotFound {

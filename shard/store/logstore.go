@@ -11,7 +11,7 @@ import (
 )
 
 // logBackend stores the entries of a log. The logStore calls put and deleteRange one at a
-// time, get at any time, and scan only while raft does not run.
+// time, get at any time, and scan only while nothing is written.
 type logBackend interface {
 	// put stores consecutive entries durably and atomically.
 	put(logs []*raft.Log) error

@@ -28,6 +28,7 @@ const pebbleFormat = pebble.FormatValueSeparation
 type pebbleDB struct {
 	*pebble.DB
 	dir string
+	fs  *recyclingFS
 	log *pebbleLogger
 }
 
@@ -36,7 +37,7 @@ func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 	cache := pebble.NewCache(o.CacheBytes)
 	defer cache.Unref()
 	opts := &pebble.Options{
-		FS:                          o.FS, // nil means the disk, and Pebble then reports slow operations
+		FS:                          o.FS,
 		Cache:                       cache,
 		FormatMajorVersion:          pebbleFormat,
 		MemTableSize:                o.memTableBytes,
@@ -44,11 +45,16 @@ func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 		Logger:                      logger,
 		EventListener:               logger.events(),
 	}
+	if opts.FS == nil {
+		opts.WithFSDefaults() // the disk, whose slow operations Pebble reports
+	}
+	fs := &recyclingFS{FS: opts.FS}
+	opts.FS = fs
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
 		return nil, fmt.Errorf("open the log store %s: %w", dir, err)
 	}
-	return &pebbleDB{DB: db, dir: dir, log: logger}, nil
+	return &pebbleDB{DB: db, dir: dir, fs: fs, log: logger}, nil
 }
 
 // commit fills a batch, commits it and returns when it is on disk. If Pebble calls

@@ -129,15 +129,19 @@ func TestOpensReleasedData(t *testing.T) {
 
 // open starts a server on a data directory. Its clock begins just after a time: later, the server would have forgotten
 // the requests.
-func open(t *testing.T, data string, at time.Time) *server.Server {
+func open(t *testing.T, data string, at time.Time, configure ...func(*server.Config)) *server.Server {
 	t.Helper()
 	late := time.Since(at) - time.Minute
-	s, err := server.Start(server.Config{
+	cfg := server.Config{
 		Name: "n1", ClusterName: "spex", DataDir: data, Expect: 1, Shards: 2, Replicas: 1,
 		Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", HTTPListen: "127.0.0.1:0",
 		Timing: shard.Test(), GossipTimings: gossip.TestTimings(),
 		Hooks: server.Hooks{Now: func() time.Time { return time.Now().Add(-late) }},
-	})
+	}
+	for _, change := range configure {
+		change(&cfg)
+	}
+	s, err := server.Start(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -117,9 +117,28 @@ func lookupStory() []call {
 	return list
 }
 
+const (
+	// erasureLevel is the feature level that erasureStory needs.
+	erasureLevel = 6
+	clinic       = "/v1/namespaces/clinic/"
+)
+
+// erasureStory erases an instance that has deviated.
+func erasureStory() []call {
+	return []call{
+		{"POST", clinic + "specifications", sample},
+		{"POST", clinic + "instances", `{"spec": "sample", "id": "private"}`},
+		{"POST", clinic + "instances/private/transitions", `{"action": "test", "to_state": "positive"}`},
+		{"POST", clinic + "instances:erase", `{"ids": ["private"]}`},
+	}
+}
+
 // questions are the calls whose answers later releases must repeat, about data that began at a feature level.
 func questions(level int) []call {
 	var list []call
+	if level >= erasureLevel {
+		list = append(list, call{"GET", clinic + "deviations", ""}, call{"GET", clinic + "instances/private", ""})
+	}
 	if level >= lookupLevel {
 		for _, path := range []string{"deviations", "instances", "models/sample", "instances/astray/history", "instances/lost/history", "instances/urgent/history"} {
 			list = append(list, call{"GET", lab + path, ""})

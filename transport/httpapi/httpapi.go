@@ -165,6 +165,7 @@ func (a *API) register() error {
 		gateway.RegisterClusterServiceHandlerClient(ctx, a.mux, spexv1.NewClusterServiceClient(conn)),
 		gateway.RegisterWatchServiceHandlerClient(ctx, a.mux, spexv1.NewWatchServiceClient(conn)),
 		gateway.RegisterAccessServiceHandlerClient(ctx, a.mux, spexv1.NewAccessServiceClient(conn)),
+		gateway.RegisterErasureServiceHandlerClient(ctx, a.mux, spexv1.NewErasureServiceClient(conn)),
 	)
 	for _, r := range []struct {
 		method, path string

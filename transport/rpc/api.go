@@ -256,6 +256,9 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	spexv1.RegisterWatchServiceServer(server, &watchServer{api: s})
 	spexv1.RegisterAccessServiceServer(server, s)
 	spexv1.RegisterBackupServiceServer(server, &backupServer{backend: backend})
+	if erasures, ok := backend.(Erasures); ok {
+		spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: erasures})
+	}
 	healthpb.RegisterHealthServer(server, explainedHealth{opts.Lifecycle.health, opts.Lifecycle})
 	reflection.Register(server)
 	return server

@@ -129,6 +129,14 @@ func (b *fakeBackend) DeleteInstance(ctx context.Context, r *spexv1.DeleteInstan
 	return fakeAnswer(b.enter(ctx, "DeleteInstance", r), &spexv1.DeleteInstanceResponse{Deleted: true})
 }
 
+func (b *fakeBackend) EraseInstances(ctx context.Context, r *spexv1.EraseInstancesRequest) (*spexv1.EraseInstancesResponse, error) {
+	return fakeAnswer(b.enter(ctx, "EraseInstances", r), &spexv1.EraseInstancesResponse{})
+}
+
+func (b *fakeBackend) GetErasure(ctx context.Context, r *spexv1.GetErasureRequest) (*spexv1.GetErasureResponse, error) {
+	return fakeAnswer(b.enter(ctx, "GetErasure", r), &spexv1.GetErasureResponse{})
+}
+
 func (b *fakeBackend) DeleteMatching(ctx context.Context, r *spexv1.DeleteMatchingRequest) (*spexv1.DeleteMatchingResponse, error) {
 	return fakeAnswer(b.enter(ctx, "DeleteMatching", r), &spexv1.DeleteMatchingResponse{Deleted: 3, NextPageToken: "next"})
 }

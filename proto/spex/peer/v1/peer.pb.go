@@ -1588,7 +1588,9 @@ type StatusRequest struct {
 	// Return only the time.
 	TimeOnly bool `protobuf:"varint,110,opt,name=time_only,json=timeOnly,proto3" json:"time_only,omitempty"`
 	// Return only the space and the memory.
-	SpaceOnly     bool `protobuf:"varint,160,opt,name=space_only,json=spaceOnly,proto3" json:"space_only,omitempty"`
+	SpaceOnly bool `protobuf:"varint,160,opt,name=space_only,json=spaceOnly,proto3" json:"space_only,omitempty"`
+	// Return only purged_erasure and purge_error.
+	PurgeOnly     bool `protobuf:"varint,400,opt,name=purge_only,json=purgeOnly,proto3" json:"purge_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1658,6 +1660,13 @@ func (x *StatusRequest) GetSpaceOnly() bool {
 	return false
 }
 
+func (x *StatusRequest) GetPurgeOnly() bool {
+	if x != nil {
+		return x.PurgeOnly
+	}
+	return false
+}
+
 type StatusResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Groups  []*GroupStatus         `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
@@ -1684,6 +1693,9 @@ type StatusResponse struct {
 	HttpAddress string `protobuf:"bytes,210,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
 	// Absent if the node has no receiver of notifications.
 	Notifications *v12.Notifications `protobuf:"bytes,220,opt,name=notifications,proto3" json:"notifications,omitempty"`
+	// The newest erasure of which the node's files are free, and what holds up later ones.
+	PurgedErasure uint64 `protobuf:"varint,400,opt,name=purged_erasure,json=purgedErasure,proto3" json:"purged_erasure,omitempty"`
+	PurgeError    string `protobuf:"bytes,401,opt,name=purge_error,json=purgeError,proto3" json:"purge_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1814,6 +1826,20 @@ func (x *StatusResponse) GetNotifications() *v12.Notifications {
 		return x.Notifications
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetPurgedErasure() uint64 {
+	if x != nil {
+		return x.PurgedErasure
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetPurgeError() string {
+	if x != nil {
+		return x.PurgeError
+	}
+	return ""
 }
 
 type GroupStatus struct {
@@ -1996,9 +2022,11 @@ type ReadReportsRequest struct {
 	Specs     []string         `protobuf:"bytes,3,rep,name=specs,proto3" json:"specs,omitempty"`
 	Kinds     []v12.ReportKind `protobuf:"varint,4,rep,packed,name=kinds,proto3,enum=spex.types.v1.ReportKind" json:"kinds,omitempty"`
 	// Omit reports from before this entry time, unix nanoseconds.
-	Since         int64  `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`
-	Limit         uint32 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
-	WaitNanos     int64  `protobuf:"varint,7,opt,name=wait_nanos,json=waitNanos,proto3" json:"wait_nanos,omitempty"`
+	Since     int64  `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`
+	Limit     uint32 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
+	WaitNanos int64  `protobuf:"varint,7,opt,name=wait_nanos,json=waitNanos,proto3" json:"wait_nanos,omitempty"`
+	// A replica that has not applied this erasure returns no reports.
+	Erasure       uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2078,6 +2106,13 @@ func (x *ReadReportsRequest) GetLimit() uint32 {
 func (x *ReadReportsRequest) GetWaitNanos() int64 {
 	if x != nil {
 		return x.WaitNanos
+	}
+	return 0
+}
+
+func (x *ReadReportsRequest) GetErasure() uint64 {
+	if x != nil {
+		return x.Erasure
 	}
 	return 0
 }
@@ -2743,7 +2778,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\v2\x13.spex.state.v1.NodeR\x04node\"-\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xb1\x01\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xd1\x01\n" +
 	"\rStatusRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x1d\n" +
 	"\n" +
@@ -2751,7 +2786,9 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x06groups\x18\x03 \x03(\rR\x06groups\x12\x1b\n" +
 	"\ttime_only\x18n \x01(\bR\btimeOnly\x12\x1e\n" +
 	"\n" +
-	"space_only\x18\xa0\x01 \x01(\bR\tspaceOnly\"\xc3\x04\n" +
+	"space_only\x18\xa0\x01 \x01(\bR\tspaceOnly\x12\x1e\n" +
+	"\n" +
+	"purge_only\x18\x90\x03 \x01(\bR\tpurgeOnly\"\x8d\x05\n" +
 	"\x0eStatusResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.spex.peer.v1.GroupStatusR\x06groups\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12$\n" +
@@ -2767,7 +2804,10 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"room_bytes\x18\xc1\x01 \x01(\x04R\troomBytes\x12&\n" +
 	"\x0ecapacity_bytes\x18\xc2\x01 \x01(\x04R\rcapacityBytes\x12\"\n" +
 	"\fhttp_address\x18\xd2\x01 \x01(\tR\vhttpAddress\x12C\n" +
-	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotificationsB\x15\n" +
+	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotifications\x12&\n" +
+	"\x0epurged_erasure\x18\x90\x03 \x01(\x04R\rpurgedErasure\x12 \n" +
+	"\vpurge_error\x18\x91\x03 \x01(\tR\n" +
+	"purgeErrorB\x15\n" +
 	"\x13_clock_offset_nanos\"\xd3\x03\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
@@ -2788,7 +2828,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x06voters\x18\x82\x01 \x03(\tR\x06voters\x12\x1d\n" +
 	"\tnonvoters\x18\x83\x01 \x03(\tR\tnonvoters\x12\x19\n" +
 	"\aleading\x18\x84\x01 \x01(\bR\aleading\x12\x19\n" +
-	"\asettled\x18\x85\x01 \x01(\bR\asettled\"\xf1\x01\n" +
+	"\asettled\x18\x85\x01 \x01(\bR\asettled\"\x8c\x02\n" +
 	"\x12ReadReportsRequest\x12\x1e\n" +
 	"\bafter_id\x18\x01 \x01(\x04H\x00R\aafterId\x88\x01\x01\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -2797,7 +2837,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05since\x18\x05 \x01(\x03R\x05since\x12\x14\n" +
 	"\x05limit\x18\x06 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"wait_nanos\x18\a \x01(\x03R\twaitNanosB\v\n" +
+	"wait_nanos\x18\a \x01(\x03R\twaitNanos\x12\x19\n" +
+	"\aerasure\x18\x90\x03 \x01(\x04R\aerasureB\v\n" +
 	"\t_after_id\"\x87\x01\n" +
 	"\x13ReadReportsResponse\x12)\n" +
 	"\areports\x18\x01 \x03(\v2\x0f.spex.v1.ReportR\areports\x12\x1d\n" +

@@ -219,6 +219,7 @@ type Command struct {
 	//	*Command_Lead
 	//	*Command_StageChunk
 	//	*Command_RestoreRecords
+	//	*Command_Erase
 	//	*Command_InitInstance
 	//	*Command_Step
 	//	*Command_RecordVerdict
@@ -340,6 +341,15 @@ func (x *Command) GetRestoreRecords() *RestoreRecords {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_RestoreRecords); ok {
 			return x.RestoreRecords
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetErase() *Erasure {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Erase); ok {
+			return x.Erase
 		}
 	}
 	return nil
@@ -749,6 +759,10 @@ type Command_RestoreRecords struct {
 	RestoreRecords *RestoreRecords `protobuf:"bytes,300,opt,name=restore_records,json=restoreRecords,proto3,oneof"`
 }
 
+type Command_Erase struct {
+	Erase *Erasure `protobuf:"bytes,400,opt,name=erase,proto3,oneof"`
+}
+
 type Command_InitInstance struct {
 	// For the shard machine.
 	InitInstance *InitInstance `protobuf:"bytes,20,opt,name=init_instance,json=initInstance,proto3,oneof"`
@@ -928,6 +942,8 @@ func (*Command_Lead) isCommand_Kind() {}
 func (*Command_StageChunk) isCommand_Kind() {}
 
 func (*Command_RestoreRecords) isCommand_Kind() {}
+
+func (*Command_Erase) isCommand_Kind() {}
 
 func (*Command_InitInstance) isCommand_Kind() {}
 
@@ -4532,7 +4548,9 @@ type ReportShard struct {
 	Items            []*OutboxItem           `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
 	Acknowledgements []*ModelAcknowledgement `protobuf:"bytes,3,rep,name=acknowledgements,proto3" json:"acknowledgements,omitempty"`
 	// Versions that are being retired and that the shard has dropped.
-	Dropped       []*SpecKey `protobuf:"bytes,110,rep,name=dropped,proto3" json:"dropped,omitempty"`
+	Dropped []*SpecKey `protobuf:"bytes,110,rep,name=dropped,proto3" json:"dropped,omitempty"`
+	// The newest erasure that the shard had applied before the items were read.
+	Erasure       uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4593,6 +4611,13 @@ func (x *ReportShard) GetDropped() []*SpecKey {
 		return x.Dropped
 	}
 	return nil
+}
+
+func (x *ReportShard) GetErasure() uint64 {
+	if x != nil {
+		return x.Erasure
+	}
+	return 0
 }
 
 // ModelAcknowledgement states that the shard has logged the mode of this revision and,
@@ -5263,9 +5288,11 @@ func (x *Backup) GetBytes() uint64 {
 // Note is what a task of the catalog's leader keeps for the leader after it. As a command,
 // it replaces the note with the same name, or removes it if it has no value.
 type Note struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Value []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// In a command: the newest erasure that the catalog had finished when the task began.
+	Erasure       uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5314,6 +5341,129 @@ func (x *Note) GetValue() []byte {
 	return nil
 }
 
+func (x *Note) GetErasure() uint64 {
+	if x != nil {
+		return x.Erasure
+	}
+	return 0
+}
+
+// Erasure removes instances and every mention of them. The catalog gets it first, and keeps
+// it until every shard has applied it.
+type Erasure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The catalog assigns it. Later erasures have higher numbers.
+	Number        uint64            `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Namespace     string            `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Instances     []*ErasedInstance `protobuf:"bytes,3,rep,name=instances,proto3" json:"instances,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Erasure) Reset() {
+	*x = Erasure{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Erasure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Erasure) ProtoMessage() {}
+
+func (x *Erasure) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
+func (*Erasure) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *Erasure) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Erasure) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Erasure) GetInstances() []*ErasedInstance {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
+type ErasedInstance struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// If set, later incarnations stay.
+	Incarnation   uint64 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErasedInstance) Reset() {
+	*x = ErasedInstance{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErasedInstance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErasedInstance) ProtoMessage() {}
+
+func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
+func (*ErasedInstance) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *ErasedInstance) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ErasedInstance) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
 var File_spex_state_v1_command_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_command_proto_rawDesc = "" +
@@ -5322,7 +5472,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\x85\x1a\n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xb6\x1a\n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
 	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12)\n" +
@@ -5330,7 +5480,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	" \x01(\v2\x13.spex.state.v1.LeadH\x00R\x04lead\x12<\n" +
 	"\vstage_chunk\x18\v \x01(\v2\x19.spex.state.v1.StageChunkH\x00R\n" +
 	"stageChunk\x12I\n" +
-	"\x0frestore_records\x18\xac\x02 \x01(\v2\x1d.spex.state.v1.RestoreRecordsH\x00R\x0erestoreRecords\x12B\n" +
+	"\x0frestore_records\x18\xac\x02 \x01(\v2\x1d.spex.state.v1.RestoreRecordsH\x00R\x0erestoreRecords\x12/\n" +
+	"\x05erase\x18\x90\x03 \x01(\v2\x16.spex.state.v1.ErasureH\x00R\x05erase\x12B\n" +
 	"\rinit_instance\x18\x14 \x01(\v2\x1b.spex.state.v1.InitInstanceH\x00R\finitInstance\x12)\n" +
 	"\x04step\x18\x15 \x01(\v2\x13.spex.state.v1.StepH\x00R\x04step\x12E\n" +
 	"\x0erecord_verdict\x18\x16 \x01(\v2\x1c.spex.state.v1.RecordVerdictH\x00R\rrecordVerdict\x12H\n" +
@@ -5651,12 +5802,13 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"FinishSeal\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12(\n" +
 	"\x10if_mode_revision\x18\x02 \x01(\x04R\x0eifModeRevision\x120\n" +
-	"\apayload\x18\x03 \x01(\v2\x16.spex.state.v1.PayloadR\apayload\"\xd7\x01\n" +
+	"\apayload\x18\x03 \x01(\v2\x16.spex.state.v1.PayloadR\apayload\"\xf2\x01\n" +
 	"\vReportShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12/\n" +
 	"\x05items\x18\x02 \x03(\v2\x19.spex.state.v1.OutboxItemR\x05items\x12O\n" +
 	"\x10acknowledgements\x18\x03 \x03(\v2#.spex.state.v1.ModelAcknowledgementR\x10acknowledgements\x120\n" +
-	"\adropped\x18n \x03(\v2\x16.spex.state.v1.SpecKeyR\adropped\"g\n" +
+	"\adropped\x18n \x03(\v2\x16.spex.state.v1.SpecKeyR\adropped\x12\x19\n" +
+	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\"g\n" +
 	"\x14ModelAcknowledgement\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12#\n" +
 	"\rmode_revision\x18\x02 \x01(\x04R\fmodeRevision\"\xb4\x01\n" +
@@ -5707,10 +5859,18 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06Backup\x12$\n" +
 	"\x0etime_unix_nano\x18\x01 \x01(\x03R\ftimeUnixNano\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\x04R\tinstances\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"0\n" +
+	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"K\n" +
 	"\x04Note\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value*\xa4\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x12\x19\n" +
+	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\"|\n" +
+	"\aErasure\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12;\n" +
+	"\tinstances\x18\x03 \x03(\v2\x1d.spex.state.v1.ErasedInstanceR\tinstances\"B\n" +
+	"\x0eErasedInstance\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation*\xa4\x01\n" +
 	"\tNodeState\x12\x1a\n" +
 	"\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11NODE_STATE_ACTIVE\x10\x01\x12\x17\n" +
@@ -5737,7 +5897,7 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
@@ -5808,138 +5968,142 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(*RestoreRecords)(nil),         // 66: spex.state.v1.RestoreRecords
 	(*Backup)(nil),                 // 67: spex.state.v1.Backup
 	(*Note)(nil),                   // 68: spex.state.v1.Note
-	nil,                            // 69: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 70: spex.state.v1.MockInstance.MetaEntry
-	(*v1.Judgement)(nil),           // 71: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 72: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 73: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 74: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 75: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 76: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 77: spex.types.v1.Grant
+	(*Erasure)(nil),                // 69: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 70: spex.state.v1.ErasedInstance
+	nil,                            // 71: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 72: spex.state.v1.MockInstance.MetaEntry
+	(*v1.Judgement)(nil),           // 73: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 74: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 75: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 76: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 77: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 78: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 79: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
 	4,   // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
 	5,   // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
 	66,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	8,   // 4: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
-	9,   // 5: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	13,  // 6: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	16,  // 7: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	23,  // 8: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	24,  // 9: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	25,  // 10: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	28,  // 11: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	11,  // 12: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	14,  // 13: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	15,  // 14: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	26,  // 15: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	27,  // 16: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	10,  // 17: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	64,  // 18: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
-	31,  // 19: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	38,  // 20: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	39,  // 21: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	45,  // 22: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	49,  // 23: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	50,  // 24: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	55,  // 25: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	57,  // 26: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	59,  // 27: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	52,  // 28: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	53,  // 29: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	54,  // 30: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	33,  // 31: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	34,  // 32: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	40,  // 33: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	41,  // 34: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	42,  // 35: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	43,  // 36: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	44,  // 37: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	46,  // 38: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	47,  // 39: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	56,  // 40: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	61,  // 41: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	62,  // 42: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	64,  // 43: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	65,  // 44: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	67,  // 45: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	68,  // 46: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	7,   // 47: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	69,  // 48: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	7,   // 49: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	7,   // 50: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	7,   // 51: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	70,  // 52: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	7,   // 53: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	12,  // 54: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	71,  // 55: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	12,  // 56: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	12,  // 57: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	7,   // 58: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	72,  // 59: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	18,  // 60: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	72,  // 61: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	73,  // 62: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	19,  // 63: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	21,  // 64: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	22,  // 65: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	17,  // 66: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 67: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	74,  // 68: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	17,  // 69: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 70: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	17,  // 71: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 72: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	17,  // 73: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	17,  // 74: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 75: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	30,  // 76: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	75,  // 77: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	12,  // 78: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	36,  // 79: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	37,  // 80: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	35,  // 81: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	32,  // 82: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	17,  // 83: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	36,  // 84: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 85: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	6,   // 86: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	6,   // 87: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	73,  // 88: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	72,  // 89: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	72,  // 90: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	6,   // 91: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	72,  // 92: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	72,  // 93: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	72,  // 94: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	17,  // 95: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 96: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	17,  // 97: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 98: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	17,  // 99: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	17,  // 100: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 101: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	17,  // 102: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 103: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	29,  // 104: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	58,  // 105: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	17,  // 106: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	17,  // 107: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	17,  // 108: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 109: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	76,  // 110: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	77,  // 111: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	60,  // 112: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 113: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	32,  // 114: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	6,   // 115: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	116, // [116:116] is the sub-list for method output_type
-	116, // [116:116] is the sub-list for method input_type
-	116, // [116:116] is the sub-list for extension type_name
-	116, // [116:116] is the sub-list for extension extendee
-	0,   // [0:116] is the sub-list for field type_name
+	69,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	8,   // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
+	9,   // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
+	13,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	16,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	23,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	24,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	25,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	28,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	11,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	14,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	15,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	26,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	27,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	10,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	64,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	31,  // 20: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	38,  // 21: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	39,  // 22: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	45,  // 23: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	49,  // 24: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	50,  // 25: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	55,  // 26: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	57,  // 27: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	59,  // 28: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	52,  // 29: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	53,  // 30: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	54,  // 31: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	33,  // 32: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	34,  // 33: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	40,  // 34: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	41,  // 35: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	42,  // 36: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	43,  // 37: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	44,  // 38: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	46,  // 39: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	47,  // 40: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	56,  // 41: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	61,  // 42: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	62,  // 43: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	64,  // 44: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	65,  // 45: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	67,  // 46: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	68,  // 47: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	7,   // 48: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	71,  // 49: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	7,   // 50: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	7,   // 51: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	7,   // 52: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	72,  // 53: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	7,   // 54: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	12,  // 55: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	73,  // 56: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	12,  // 57: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	12,  // 58: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	7,   // 59: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	74,  // 60: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	18,  // 61: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	74,  // 62: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	75,  // 63: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	19,  // 64: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	21,  // 65: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	22,  // 66: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	17,  // 67: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	6,   // 68: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	76,  // 69: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	17,  // 70: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	6,   // 71: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	17,  // 72: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 73: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	17,  // 74: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	17,  // 75: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 76: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	30,  // 77: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	77,  // 78: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	12,  // 79: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	36,  // 80: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	37,  // 81: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	35,  // 82: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	32,  // 83: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	17,  // 84: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	36,  // 85: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 86: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	6,   // 87: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	6,   // 88: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	75,  // 89: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	74,  // 90: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	74,  // 91: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	6,   // 92: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	74,  // 93: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	74,  // 94: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	74,  // 95: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	17,  // 96: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 97: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	17,  // 98: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 99: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	17,  // 100: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	17,  // 101: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 102: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	17,  // 103: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	6,   // 104: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	29,  // 105: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	58,  // 106: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	17,  // 107: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	17,  // 108: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	17,  // 109: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 110: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	78,  // 111: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	79,  // 112: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	60,  // 113: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 114: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	32,  // 115: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	6,   // 116: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	70,  // 117: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	118, // [118:118] is the sub-list for method output_type
+	118, // [118:118] is the sub-list for method input_type
+	118, // [118:118] is the sub-list for extension type_name
+	118, // [118:118] is the sub-list for extension extendee
+	0,   // [0:118] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -5951,6 +6115,7 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_Lead)(nil),
 		(*Command_StageChunk)(nil),
 		(*Command_RestoreRecords)(nil),
+		(*Command_Erase)(nil),
 		(*Command_InitInstance)(nil),
 		(*Command_Step)(nil),
 		(*Command_RecordVerdict)(nil),
@@ -6007,7 +6172,7 @@ func file_spex_state_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   69,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

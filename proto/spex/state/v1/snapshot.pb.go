@@ -107,6 +107,8 @@ type Record struct {
 	//	*Record_Token
 	//	*Record_Change
 	//	*Record_Note
+	//	*Record_Erasure
+	//	*Record_ErasedRequests
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -365,6 +367,24 @@ func (x *Record) GetNote() *Note {
 	return nil
 }
 
+func (x *Record) GetErasure() *PendingErasure {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_Erasure); ok {
+			return x.Erasure
+		}
+	}
+	return nil
+}
+
+func (x *Record) GetErasedRequests() *ErasedRequests {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_ErasedRequests); ok {
+			return x.ErasedRequests
+		}
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -465,6 +485,14 @@ type Record_Note struct {
 	Note *Note `protobuf:"bytes,220,opt,name=note,proto3,oneof"`
 }
 
+type Record_Erasure struct {
+	Erasure *PendingErasure `protobuf:"bytes,400,opt,name=erasure,proto3,oneof"`
+}
+
+type Record_ErasedRequests struct {
+	ErasedRequests *ErasedRequests `protobuf:"bytes,401,opt,name=erased_requests,json=erasedRequests,proto3,oneof"`
+}
+
 func (*Record_ShardHeader) isRecord_Kind() {}
 
 func (*Record_CatalogHeader) isRecord_Kind() {}
@@ -513,6 +541,10 @@ func (*Record_Change) isRecord_Kind() {}
 
 func (*Record_Note) isRecord_Kind() {}
 
+func (*Record_Erasure) isRecord_Kind() {}
+
+func (*Record_ErasedRequests) isRecord_Kind() {}
+
 type ShardHeader struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	AppliedIndex uint64                 `protobuf:"varint,1,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
@@ -539,7 +571,10 @@ type ShardHeader struct {
 	TimeoutsApart      bool   `protobuf:"varint,230,opt,name=timeouts_apart,json=timeoutsApart,proto3" json:"timeouts_apart,omitempty"`
 	LostTimeoutReports uint64 `protobuf:"varint,231,opt,name=lost_timeout_reports,json=lostTimeoutReports,proto3" json:"lost_timeout_reports,omitempty"`
 	// The highest feature level of an entry so far, by which the shard applies all later ones; 0 below level 5.
-	FeatureLevel  uint32 `protobuf:"varint,232,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	FeatureLevel uint32 `protobuf:"varint,232,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	// The newest erasure that the state reflects, and the last log entry that may name something erased.
+	Erasure       uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	ErasureIndex  uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -686,6 +721,20 @@ func (x *ShardHeader) GetFeatureLevel() uint32 {
 	return 0
 }
 
+func (x *ShardHeader) GetErasure() uint64 {
+	if x != nil {
+		return x.Erasure
+	}
+	return 0
+}
+
+func (x *ShardHeader) GetErasureIndex() uint64 {
+	if x != nil {
+		return x.ErasureIndex
+	}
+	return 0
+}
+
 type CatalogHeader struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	AppliedIndex uint64                 `protobuf:"varint,1,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
@@ -705,8 +754,11 @@ type CatalogHeader struct {
 	DeadAfterNanos  int64    `protobuf:"varint,131,opt,name=dead_after_nanos,json=deadAfterNanos,proto3" json:"dead_after_nanos,omitempty"`
 	Restore         *Restore `protobuf:"bytes,300,opt,name=restore,proto3" json:"restore,omitempty"`
 	LastBackup      *Backup  `protobuf:"bytes,301,opt,name=last_backup,json=lastBackup,proto3" json:"last_backup,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As in ShardHeader.
+	Erasure       uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	ErasureIndex  uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CatalogHeader) Reset() {
@@ -849,6 +901,20 @@ func (x *CatalogHeader) GetLastBackup() *Backup {
 		return x.LastBackup
 	}
 	return nil
+}
+
+func (x *CatalogHeader) GetErasure() uint64 {
+	if x != nil {
+		return x.Erasure
+	}
+	return 0
+}
+
+func (x *CatalogHeader) GetErasureIndex() uint64 {
+	if x != nil {
+		return x.ErasureIndex
+	}
+	return 0
 }
 
 type StageRecord struct {
@@ -3274,12 +3340,119 @@ func (x *RestoredRecords) GetSpec() *SpecKey {
 	return nil
 }
 
+// PendingErasure is an erasure that some shards have not confirmed.
+type PendingErasure struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Erasure *Erasure               `protobuf:"bytes,1,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	// Sorted.
+	WaitingShards []uint32 `protobuf:"varint,2,rep,packed,name=waiting_shards,json=waitingShards,proto3" json:"waiting_shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PendingErasure) Reset() {
+	*x = PendingErasure{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PendingErasure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PendingErasure) ProtoMessage() {}
+
+func (x *PendingErasure) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
+func (*PendingErasure) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *PendingErasure) GetErasure() *Erasure {
+	if x != nil {
+		return x.Erasure
+	}
+	return nil
+}
+
+func (x *PendingErasure) GetWaitingShards() []uint32 {
+	if x != nil {
+		return x.WaitingShards
+	}
+	return nil
+}
+
+// ErasedRequests has the hashes of the requests that began the instances of one erasure.
+type ErasedRequests struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the shard applied the erasure, unix nanoseconds.
+	Time          int64    `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	Hashes        []uint64 `protobuf:"fixed64,2,rep,packed,name=hashes,proto3" json:"hashes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErasedRequests) Reset() {
+	*x = ErasedRequests{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErasedRequests) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErasedRequests) ProtoMessage() {}
+
+func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
+func (*ErasedRequests) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *ErasedRequests) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *ErasedRequests) GetHashes() []uint64 {
+	if x != nil {
+		return x.Hashes
+	}
+	return nil
+}
+
 var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\xee\n" +
-	"\n" +
+	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\xf5\v\n" +
 	"\x06Record\x12?\n" +
 	"\fshard_header\x18\x01 \x01(\v2\x1a.spex.state.v1.ShardHeaderH\x00R\vshardHeader\x12E\n" +
 	"\x0ecatalog_header\x18\x02 \x01(\v2\x1c.spex.state.v1.CatalogHeaderH\x00R\rcatalogHeader\x122\n" +
@@ -3307,8 +3480,10 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x04held\x18\xb4\x01 \x01(\v2\x19.spex.state.v1.HeldRecordH\x00R\x04held\x12-\n" +
 	"\x05token\x18\xc8\x01 \x01(\v2\x14.spex.state.v1.TokenH\x00R\x05token\x120\n" +
 	"\x06change\x18\xc9\x01 \x01(\v2\x15.spex.state.v1.ChangeH\x00R\x06change\x12*\n" +
-	"\x04note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\x04noteB\x06\n" +
-	"\x04kind\"\x84\x05\n" +
+	"\x04note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\x04note\x12:\n" +
+	"\aerasure\x18\x90\x03 \x01(\v2\x1d.spex.state.v1.PendingErasureH\x00R\aerasure\x12I\n" +
+	"\x0ferased_requests\x18\x91\x03 \x01(\v2\x1d.spex.state.v1.ErasedRequestsH\x00R\x0eerasedRequestsB\x06\n" +
+	"\x04kind\"\xc5\x05\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -3330,7 +3505,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"restoredAt\x12&\n" +
 	"\x0etimeouts_apart\x18\xe6\x01 \x01(\bR\rtimeoutsApart\x121\n" +
 	"\x14lost_timeout_reports\x18\xe7\x01 \x01(\x04R\x12lostTimeoutReports\x12$\n" +
-	"\rfeature_level\x18\xe8\x01 \x01(\rR\ffeatureLevel\"\x82\x05\n" +
+	"\rfeature_level\x18\xe8\x01 \x01(\rR\ffeatureLevel\x12\x19\n" +
+	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\x12$\n" +
+	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndex\"\xc3\x05\n" +
 	"\rCatalogHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -3350,7 +3527,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x10dead_after_nanos\x18\x83\x01 \x01(\x03R\x0edeadAfterNanos\x121\n" +
 	"\arestore\x18\xac\x02 \x01(\v2\x16.spex.state.v1.RestoreR\arestore\x127\n" +
 	"\vlast_backup\x18\xad\x02 \x01(\v2\x15.spex.state.v1.BackupR\n" +
-	"lastBackupJ\x04\bP\x10Q\"\x90\x01\n" +
+	"lastBackup\x12\x19\n" +
+	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\x12$\n" +
+	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndexJ\x04\bP\x10Q\"\x90\x01\n" +
 	"\vStageRecord\x12\x1b\n" +
 	"\tupload_id\x18\x01 \x01(\fR\buploadId\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x14\n" +
@@ -3607,7 +3786,13 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.spex.state.v1.NodeStateR\x05state\"n\n" +
 	"\x0fRestoredRecords\x12/\n" +
 	"\arecords\x18\x01 \x03(\v2\x15.spex.state.v1.RecordR\arecords\x12*\n" +
-	"\x04spec\x18\x02 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04specB4Z2github.com/spexio/spex/proto/spex/state/v1;statev1b\x06proto3"
+	"\x04spec\x18\x02 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\"i\n" +
+	"\x0ePendingErasure\x120\n" +
+	"\aerasure\x18\x01 \x01(\v2\x16.spex.state.v1.ErasureR\aerasure\x12%\n" +
+	"\x0ewaiting_shards\x18\x02 \x03(\rR\rwaitingShards\"<\n" +
+	"\x0eErasedRequests\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x16\n" +
+	"\x06hashes\x18\x02 \x03(\x06R\x06hashesB4Z2github.com/spexio/spex/proto/spex/state/v1;statev1b\x06proto3"
 
 var (
 	file_spex_state_v1_snapshot_proto_rawDescOnce sync.Once
@@ -3622,7 +3807,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -3653,35 +3838,38 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*ModelEvent)(nil),          // 26: spex.state.v1.ModelEvent
 	(*NodeStateRecord)(nil),     // 27: spex.state.v1.NodeStateRecord
 	(*RestoredRecords)(nil),     // 28: spex.state.v1.RestoredRecords
-	(*OutboxItem)(nil),          // 29: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 30: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 31: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 32: spex.state.v1.Token
-	(*Change)(nil),              // 33: spex.state.v1.Change
-	(*Note)(nil),                // 34: spex.state.v1.Note
-	(*Restore)(nil),             // 35: spex.state.v1.Restore
-	(*SlotRange)(nil),           // 36: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 37: spex.state.v1.Settings
-	(*Backup)(nil),              // 38: spex.state.v1.Backup
-	(*SpecKey)(nil),             // 39: spex.state.v1.SpecKey
-	(*v1.Specification)(nil),    // 40: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 41: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 42: spex.state.v1.FrontierTable
-	(*VersionedTransition)(nil), // 43: spex.state.v1.VersionedTransition
-	(*v1.Transition)(nil),       // 44: spex.types.v1.Transition
-	(v1.Verdict)(0),             // 45: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 46: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 47: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 48: spex.types.v1.Consequences
-	(*Key)(nil),                 // 49: spex.state.v1.Key
-	(v1.LossReason)(0),          // 50: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 51: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 52: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 53: spex.types.v1.Origin
-	(*Step)(nil),                // 54: spex.state.v1.Step
-	(v1.ReportKind)(0),          // 55: spex.types.v1.ReportKind
-	(v1.ModelEventKind)(0),      // 56: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 57: spex.state.v1.NodeState
+	(*PendingErasure)(nil),      // 29: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 30: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 31: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 32: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 33: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 34: spex.state.v1.Token
+	(*Change)(nil),              // 35: spex.state.v1.Change
+	(*Note)(nil),                // 36: spex.state.v1.Note
+	(*Restore)(nil),             // 37: spex.state.v1.Restore
+	(*SlotRange)(nil),           // 38: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 39: spex.state.v1.Settings
+	(*Backup)(nil),              // 40: spex.state.v1.Backup
+	(*SpecKey)(nil),             // 41: spex.state.v1.SpecKey
+	(*v1.Specification)(nil),    // 42: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 43: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 44: spex.state.v1.FrontierTable
+	(*VersionedTransition)(nil), // 45: spex.state.v1.VersionedTransition
+	(*v1.Transition)(nil),       // 46: spex.types.v1.Transition
+	(v1.Verdict)(0),             // 47: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 48: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 49: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 50: spex.types.v1.Consequences
+	(*Key)(nil),                 // 51: spex.state.v1.Key
+	(v1.LossReason)(0),          // 52: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 53: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 54: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 55: spex.types.v1.Origin
+	(*Step)(nil),                // 56: spex.state.v1.Step
+	(v1.ReportKind)(0),          // 57: spex.types.v1.ReportKind
+	(v1.ModelEventKind)(0),      // 58: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 59: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 60: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	2,  // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -3694,10 +3882,10 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	16, // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
 	18, // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
 	19, // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	29, // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	31, // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
 	22, // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	30, // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	31, // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	32, // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	33, // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
 	23, // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
 	24, // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
 	25, // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
@@ -3705,77 +3893,80 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	27, // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	9,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
 	20, // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	32, // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	33, // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	34, // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	35, // 24: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	36, // 25: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	37, // 26: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	35, // 27: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	38, // 28: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	39, // 29: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	40, // 30: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	41, // 31: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	42, // 32: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	6,  // 33: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	0,  // 34: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	43, // 35: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	44, // 36: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	45, // 37: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	46, // 38: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	46, // 39: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	47, // 40: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	14, // 41: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	48, // 42: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10, // 43: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	44, // 44: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	49, // 45: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	39, // 46: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	11, // 47: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	14, // 48: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	13, // 49: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	44, // 50: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	50, // 51: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	51, // 52: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	44, // 53: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	45, // 54: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	52, // 55: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	53, // 56: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	15, // 57: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	45, // 58: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	17, // 59: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	46, // 60: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	39, // 61: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	44, // 62: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	14, // 63: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	49, // 64: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	21, // 65: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	54, // 66: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	39, // 67: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	46, // 68: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	44, // 69: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	52, // 70: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	55, // 71: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	41, // 72: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	14, // 73: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	47, // 74: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	53, // 75: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	13, // 76: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	39, // 77: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	40, // 78: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	39, // 79: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	41, // 80: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	44, // 81: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	56, // 82: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	44, // 83: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	57, // 84: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,  // 85: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	39, // 86: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	87, // [87:87] is the sub-list for method output_type
-	87, // [87:87] is the sub-list for method input_type
-	87, // [87:87] is the sub-list for extension type_name
-	87, // [87:87] is the sub-list for extension extendee
-	0,  // [0:87] is the sub-list for field type_name
+	34, // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	35, // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	36, // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	29, // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	30, // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	37, // 26: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	38, // 27: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	39, // 28: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	37, // 29: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	40, // 30: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	41, // 31: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	42, // 32: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	43, // 33: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	44, // 34: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	6,  // 35: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	0,  // 36: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	45, // 37: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	46, // 38: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	47, // 39: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	48, // 40: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	48, // 41: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	49, // 42: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	14, // 43: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	50, // 44: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10, // 45: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	46, // 46: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	51, // 47: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	41, // 48: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	11, // 49: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	14, // 50: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	13, // 51: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	46, // 52: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	52, // 53: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	53, // 54: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	46, // 55: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	47, // 56: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	54, // 57: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	55, // 58: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	15, // 59: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	47, // 60: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	17, // 61: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	48, // 62: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	41, // 63: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	46, // 64: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	14, // 65: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	51, // 66: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	21, // 67: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	56, // 68: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	41, // 69: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	48, // 70: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	46, // 71: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	54, // 72: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	57, // 73: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	43, // 74: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	14, // 75: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	49, // 76: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	55, // 77: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	13, // 78: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	41, // 79: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	42, // 80: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	41, // 81: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	43, // 82: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	46, // 83: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	58, // 84: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	46, // 85: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	59, // 86: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,  // 87: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	41, // 88: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	60, // 89: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	90, // [90:90] is the sub-list for method output_type
+	90, // [90:90] is the sub-list for method input_type
+	90, // [90:90] is the sub-list for extension type_name
+	90, // [90:90] is the sub-list for extension extendee
+	0,  // [0:90] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -3809,6 +4000,8 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Token)(nil),
 		(*Record_Change)(nil),
 		(*Record_Note)(nil),
+		(*Record_Erasure)(nil),
+		(*Record_ErasedRequests)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3816,7 +4009,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   28,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

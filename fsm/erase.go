@@ -1,0 +1,124 @@
+package fsm
+
+import (
+	"cmp"
+	"math"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/tidwall/btree"
+
+	"github.com/spexio/spex/fsm/reports"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// An erasure goes to the catalog first, which keeps it until every shard has applied it. So it completes without its
+// caller, and reaches the deviations that a restore has put on another shard than their instance. The catalog erases
+// its own copies last, when no shard can hand over new ones.
+
+// LevelErasure is the first feature level at which the machines erase instances.
+const LevelErasure = 6
+
+// erasedID stands for the identifier of an erased instance in what stays: deviations and reports.
+const erasedID = "(erased)"
+
+// ErasureMark says how far a machine has erased. It is zero before the first erasure.
+type ErasureMark struct {
+	// Number is the newest erasure that the state reflects, together with all earlier ones.
+	Number uint64
+	// Index is the last log entry that may name something erased. Earlier snapshots may have it too.
+	Index uint64
+}
+
+// Erased returns how far the machine has erased.
+func (m *machine) Erased() ErasureMark {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.erased
+}
+
+// eraser finds the instances of one erasure.
+type eraser struct {
+	namespace string
+	instances []*statev1.ErasedInstance
+	// through has the last incarnation to erase, by identifier.
+	through map[string]uint64
+}
+
+func newEraser(e *statev1.Erasure) eraser {
+	through := make(map[string]uint64, len(e.GetInstances()))
+	for _, in := range e.GetInstances() {
+		through[in.GetId()] = cmp.Or(in.GetIncarnation(), math.MaxUint64)
+	}
+	return eraser{e.GetNamespace(), e.GetInstances(), through}
+}
+
+func (e eraser) names(id string) bool { return e.through[id] != 0 }
+
+func (e eraser) covers(ref StepRef) bool {
+	return ref.Namespace == e.namespace && e.names(ref.ID) && ref.Incarnation <= e.through[ref.ID]
+}
+
+// step returns a reference without its identifier, if that is erased.
+func (e eraser) step(ref StepRef) StepRef {
+	if e.covers(ref) {
+		ref.ID = erasedID
+	}
+	return ref
+}
+
+// deviations replaces the deviations that name an erased instance. Their counts stay: they are about the program.
+func (e eraser) deviations(tree *btree.BTreeG[*deviation]) {
+	for _, d := range tree.Items() {
+		if e.covers(d.first) || e.covers(d.last) {
+			next := *d
+			next.first, next.last = e.step(d.first), e.step(d.last)
+			tree.Set(&next)
+		}
+	}
+}
+
+// reports takes identifiers and request ids out of reports. The reports stay, or an erasure would hide a deviation
+// from a watcher that is behind.
+func (e eraser) reports(log *reports.Log) {
+	log.Rewrite(e.names, func(r *statev1.ReportRecord) {
+		if !e.covers(StepRefOf(r.GetStep())) {
+			return
+		}
+		r.Step.Key.Id = erasedID
+		if r.Lost != nil {
+			r.Lost.RequestId = ""
+		}
+		if r.Judgement != nil {
+			r.Judgement.MissingCauses = nil
+		}
+	})
+}
+
+// text replaces the identifiers in what a person has written, unless they are part of a longer word.
+func (e eraser) text(text string) string {
+	for _, in := range e.instances {
+		id := in.GetId()
+		for from := 0; id != "" && !strings.Contains(erasedID, id); {
+			i := strings.Index(text[from:], id)
+			if i < 0 {
+				break
+			}
+			before, after := text[:from+i], text[from+i+len(id):]
+			left, _ := utf8.DecodeLastRuneInString(before)
+			right, _ := utf8.DecodeRuneInString(after)
+			if inWord(left) || inWord(right) {
+				from += i + 1
+			} else {
+				text, from = before+erasedID+after, len(before)+len(erasedID)
+			}
+		}
+	}
+	return text
+}
+
+// inWord knows only ASCII, since the tables of Unicode differ between builds.
+func inWord(r rune) bool {
+	return r <= unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '_')
+}

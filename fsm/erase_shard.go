@@ -1,0 +1,138 @@
+package fsm
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/requests"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// applyErase removes instances and every mention of them. A repetition spares the instances that have begun since.
+func (s *Shard) applyErase(c *statev1.Erasure) Result {
+	s.erased.Index = s.applied // a repetition names the instances too
+	if c.GetNumber() <= s.erased.Number {
+		return Result{}
+	}
+	s.erased.Number = c.GetNumber()
+	e, begins := newEraser(c), &statev1.ErasedRequests{Time: s.now}
+	for _, in := range c.GetInstances() {
+		key := Key{e.namespace, in.GetId()}
+		if rec := s.record(key); rec != nil {
+			if !e.covers(StepRef{Key: key, Incarnation: rec.incarnation}) {
+				continue
+			}
+			begins.Hashes = append(begins.Hashes, rec.beginHashes()...)
+			s.eraseRecord(rec)
+		}
+		s.setHeld(key, nil)
+	}
+	s.erasedBegins.add(begins)
+	for _, w := range s.awaiting.Items() {
+		if e.covers(w.ref) {
+			s.awaiting.Delete(w)
+		}
+	}
+	for _, item := range s.outbox.Items() {
+		if e.covers(StepRefOf(item.GetDeviation().GetFirst())) {
+			item = proto.CloneOf(item)
+			item.Deviation.First.Key.Id = erasedID
+			s.outbox.Set(item)
+		}
+	}
+	for _, p := range s.sortedSpecs() {
+		if p.key.Namespace == e.namespace {
+			clear(p.unshared)
+			e.deviations(p.deviations)
+		}
+	}
+	e.reports(&s.reports)
+	return Result{}
+}
+
+// eraseRecord removes an instance or a tombstone, and leaves no tombstone.
+func (s *Shard) eraseRecord(rec *record) {
+	if in := rec.live; in != nil {
+		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: in.ref(rec.key).Proto(), State: in.state})
+		s.unschedule(rec.key, in)
+		s.live--
+	} else {
+		s.expiring.Delete(rec.expiry())
+	}
+	s.remove(rec)
+}
+
+// markIfErased is for the commands that a leader makes about an instance, such as a verdict. One that was on its way
+// during an erasure brings the identifier into the log again.
+func (s *Shard) markIfErased(k *statev1.Key) {
+	if s.erased.Number == 0 {
+		return
+	}
+	if _, known := s.records.tree.Get(&slot{key: KeyOf(k)}); !known && s.heldBy(KeyOf(k)) == nil {
+		s.erased.Index = s.applied
+	}
+}
+
+// erasedBegins remembers the requests that began erased instances, for one request window. Otherwise a late retry would
+// bring back an instance with its metadata.
+type erasedBegins struct {
+	// batches are in the order of their times. Snapshots share them.
+	batches []*statev1.ErasedRequests
+	// hashes is computed from batches.
+	hashes map[uint64]int
+}
+
+func beginHash(key Key, requestID string) uint64 {
+	return requests.HashOf(requests.Init, key.Namespace, key.ID, requestID)
+}
+
+// beginHashes returns the hashes of the remembered requests that began an instance with the identifier.
+func (r *record) beginHashes() (hashes []uint64) {
+	current := ""
+	if r.live != nil && r.live.initRequest != "" {
+		current = r.live.initRequest
+		hashes = append(hashes, beginHash(r.key, current))
+	}
+	for i := range r.window.Len() {
+		if e := r.window.At(i); (e.Kind == requests.Init || e.Kind == requests.Mock) && e.ID != current {
+			hashes = append(hashes, beginHash(r.key, e.ID))
+		}
+	}
+	return hashes
+}
+
+func (b *erasedBegins) add(batch *statev1.ErasedRequests) {
+	if len(batch.GetHashes()) == 0 {
+		return
+	}
+	if b.hashes == nil {
+		b.hashes = map[uint64]int{}
+	}
+	b.batches = append(b.batches, batch)
+	for _, h := range batch.GetHashes() {
+		b.hashes[h]++
+	}
+}
+
+// expireErased forgets the requests of the erasures that are older than the request window.
+func (s *Shard) expireErased() {
+	for b := &s.erasedBegins; len(b.batches) > 0 && s.tooOld(expiry{at: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
+		for _, h := range b.batches[0].GetHashes() {
+			if b.hashes[h]--; b.hashes[h] == 0 {
+				delete(b.hashes, h)
+			}
+		}
+	}
+}
+
+// refuseErased returns an error for the retry of a request that began an erased instance. Its log entry has the
+// metadata, and so must be cut too.
+func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
+	if len(s.erasedBegins.hashes) == 0 || s.erasedBegins.hashes[beginHash(KeyOf(k), requestID)] == 0 {
+		return nil
+	}
+	s.erased.Index = s.applied
+	err := Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN, "this request began an instance that was erased since, and is not applied again: to begin a new instance, use a new request id")
+	err.NotApplied = false
+	return err
+}

@@ -1,0 +1,256 @@
+package inproc
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/spexio/spex/backup"
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/long"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/spec"
+)
+
+// filesWith lists the files below a directory that have a text, also in the compressed or deleted entries of a table.
+func filesWith(t *testing.T, dir, text string) (found []string) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		var data []byte
+		if err == nil && !d.IsDir() && d.Name() != "reserve" {
+			data, err = os.ReadFile(path)
+		}
+		if errors.Is(err, fs.ErrNotExist) { // the node runs
+			return nil
+		}
+		if err == nil && filepath.Ext(path) == ".sst" {
+			data, err = tableValues(data)
+		}
+		if bytes.Contains(data, []byte(text)) {
+			found = append(found, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
+
+func tableValues(table []byte) (values []byte, err error) {
+	file, err := sstable.NewSimpleReadable(vfs.NewMemFile(table))
+	if err != nil {
+		return nil, err
+	}
+	opts := &pebble.Options{FS: vfs.NewMem()}
+	opts.EnsureDefaults()
+	r, err := sstable.NewReader(context.Background(), file, opts.MakeReaderOptions())
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		return nil, err
+	}
+	defer it.Close()
+	for kv := it.First(); kv != nil; kv = it.Next() {
+		value, _, err := kv.Value(nil)
+		if err != nil {
+			return nil, err
+		}
+		values = append(values, value...)
+	}
+	return values, it.Error()
+}
+
+func erase(t *testing.T, cl *client.Client, filter client.EraseFilter, matched uint64, absent int) {
+	t.Helper()
+	if got, err := cl.Erase(testContext(t), filter); err != nil || got.Matched != matched || len(got.Absent) != absent || (got.Number == 0) != filter.DryRun {
+		t.Fatalf("erase %+v: %+v, %v", filter, got, err)
+	}
+}
+
+// awaitErased waits until all nodes but some are done.
+func awaitErased(t *testing.T, cl *client.Client, but ...string) {
+	t.Helper()
+	Eventually(t, "the erasure", func() bool {
+		time.Sleep(200 * time.Millisecond)
+		st, err := cl.ErasureStatus(testContext(t), 0)
+		return err == nil && st.GetDone() == (len(but) == 0) &&
+			!slices.ContainsFunc(st.GetNodes(), func(n *spexv1.NodeErasure) bool { return n.GetDone() == slices.Contains(but, n.GetNodeName()) })
+	})
+}
+
+// keepStepping reports steps until stop is called, which checks that the instance has them all.
+func keepStepping(t *testing.T, cl *client.Client, id string) (stop func()) {
+	seq := mustInit(t, cl, "busy", id).GetSeq()
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		for ; err == nil && ctx.Err() == nil; seq++ {
+			_, err = cl.Transition(t.Context(), id, "add", "open")
+			time.Sleep(10 * pause)
+		}
+		ended <- err
+	}()
+	return func() {
+		cancel()
+		if err := <-ended; err != nil || uint64(len(history(t, cl, id))) != seq {
+			t.Fatalf("%d of %d steps during the erasure are stored: %v", len(history(t, cl, id)), seq, err)
+		}
+	}
+}
+
+// TestErasureLeavesNoBytes erases while a program writes, a notification waits, and a node is down.
+func TestErasureLeavesNoBytes(t *testing.T) { inBubble(t, testErasureLeavesNoBytes) }
+
+func testErasureLeavesNoBytes(t *testing.T) {
+	const secret = "zelda" // all identifiers and metadata have it
+	hook, log := receiver{status: http.StatusServiceUnavailable}, newRecorder()
+	c := Start(t, Options{Shards: 2, Configure: func(node int, cfg *server.Config) {
+		hook.configure(node, cfg)
+		log.configure(node, cfg)
+	}})
+	cl := c.Client(0, 1)
+	sealedPingPong(t, cl, "walk")
+	apply(t, cl, busy())
+	time.Sleep(5 * time.Second) // the sender begins with what happens from now on
+	deviate := func(id string) {
+		mustInit(t, cl, "walk", id, client.WithMeta(map[string]string{"mail": id + "@example.org"}))
+		step(t, cl, id, "hop", "right")
+		time.Sleep(time.Second)
+	}
+	deviate("zelda-1")
+	erase(t, cl, client.EraseFilter{IDs: []string{"nobody"}}, 0, 1) // for the snapshots
+	awaitErased(t, cl)
+	deviate("zelda-2")
+	c.MustStop(1) // for the tables
+	c.Relaunch(1)
+	c.AwaitReady(1)
+	awaitErased(t, cl)
+	deviate("zelda-3")
+	time.Sleep(11 * time.Second) // for the note of the sender
+	for _, kind := range []string{".log", ".sst", "log.db", "state.bin"} {
+		if files := filesWith(t, c.dirs[1], secret); !slices.ContainsFunc(files, func(f string) bool { return strings.HasSuffix(f, kind) }) {
+			t.Fatalf("before the erasure, no file %s has the data: %v", kind, files)
+		}
+	}
+	if dir, _ := takeBackup(t, cl); len(filesWith(t, string(dir), secret)) < 2 {
+		t.Fatal("before the erasure, a backup does not have the data")
+	}
+
+	c.MustStop(2)
+	logged := len(log.text())
+	stop := keepStepping(t, cl, "other")
+	if got, err := cl.DeleteMatching(testContext(t), client.DeleteFilter{Where: `id == "zelda-1"`}); err != nil || got.Deleted != 1 {
+		t.Fatal(got, err)
+	}
+	const where = `has(meta.mail) && meta.mail.startsWith("zelda")`
+	erase(t, cl, client.EraseFilter{Where: where, DryRun: true}, 2, 0)
+	erase(t, cl, client.EraseFilter{Where: where}, 2, 0)
+	erase(t, cl, client.EraseFilter{IDs: []string{"zelda-1"}}, 0, 1)
+	awaitErased(t, cl, "n2")
+	stop()
+	wantNone := func(dirs ...string) {
+		t.Helper()
+		for _, dir := range dirs {
+			if files := filesWith(t, dir, secret); files != nil {
+				t.Fatalf("after the erasure, these files have the data: %v", files)
+			}
+		}
+	}
+	wantNone(c.dirs[:2]...)
+	if filesWith(t, c.dirs[2], secret) == nil {
+		t.Fatal("the node that is down does not have the data")
+	}
+	hook.answer(0)
+	c.Relaunch(2)
+	awaitErased(t, cl)
+	wantNone(c.dirs[2])
+
+	Eventually(t, "the message that waited", func() bool { return len(hook.received()) > 0 })
+	awaitAgreement(t, c, 0)
+	saved, _ := takeBackup(t, cl)
+	for node := range c.dirs {
+		c.MustStop(node)
+	}
+	wantNone(append(c.dirs, string(saved))...)
+	if text := log.text()[logged:] + fmt.Sprint(hook.received()); strings.Contains(text, secret) || !strings.Contains(text, "instances erased") {
+		t.Errorf("the log and the messages since the deletion:\n%s", text)
+	}
+}
+
+// TestErasureAfterRestore erases several pages from a cluster whose deviations are on other shards than their instances.
+func TestErasureAfterRestore(t *testing.T) {
+	long.Only(t)
+	inBubble(t, func(t *testing.T) {
+		cl := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1}).Client()
+		sealedPingPong(t, cl, "walk")
+		var ids []string
+		for i := range 2 * (spec.MaxErased + 1) {
+			ids = append(ids, fmt.Sprint("zelda-", i))
+			if mustInit(t, cl, "walk", ids[i]); i < 10 {
+				step(t, cl, ids[i], fmt.Sprint("hop", i), "right")
+			}
+		}
+		dir, m := takeBackup(t, cl)
+		c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 3})
+		cl = c.Client()
+		if _, err := backup.Restore(testContext(t), cl, dir, m.Name, backup.RestoreOptions{Progress: silent}); err != nil || filesWith(t, c.dirs[0], "zelda") == nil {
+			t.Fatalf("the data is not restored: %v", err)
+		}
+		erase(t, cl, client.EraseFilter{IDs: ids[:spec.MaxErased+1]}, spec.MaxErased+1, 0)
+		erase(t, cl, client.EraseFilter{Where: `id.startsWith("zelda")`}, spec.MaxErased+1, 0)
+		c.MustStop(0)
+		if filesWith(t, c.dirs[0], "zelda") == nil {
+			t.Fatal("the node did not stop before it had cleaned its files")
+		}
+		c.Relaunch(0)
+		awaitErased(t, cl)
+		if files := filesWith(t, c.dirs[0], "zelda"); files != nil {
+			t.Errorf("after the erasure, these files have the data: %v", files)
+		}
+	})
+}
+
+func TestErasureIsRefused(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1})
+		cl := c.Client()
+		for _, filter := range []client.EraseFilter{{}, {IDs: []string{""}}, {IDs: []string{"a"}, Where: "true"}, {Where: "("}} {
+			_, err := cl.Erase(testContext(t), filter)
+			wantReason(t, err, typesv1.Reason_REASON_INVALID_ARGUMENT)
+		}
+		_, err := cl.ErasureStatus(testContext(t), 7)
+		wantReason(t, err, typesv1.Reason_REASON_INVALID_ARGUMENT)
+		many := &spexv1.EraseInstancesRequest{Ids: slices.Repeat([]string{"a"}, spec.MaxErased+1)}
+		if _, err := spexv1.NewErasureServiceClient(dialNode(t, c, 0)).EraseInstances(testContext(t), many); errorDetail(err).GetReason() != typesv1.Reason_REASON_LIMIT_EXCEEDED {
+			t.Errorf("too many identifiers: %v", err)
+		}
+		limited := callctx.WithLimits(testContext(t), callctx.Limits{"shop": {"order"}})
+		if _, err := c.Server(0).Node().EraseInstances(limited, &spexv1.EraseInstancesRequest{Namespace: "shop", Where: "true"}); err == nil || !strings.Contains(err.Error(), "owner:shop for the whole namespace") {
+			t.Errorf("the owner of one specification: %v", err)
+		}
+		if st, err := cl.ErasureStatus(testContext(t), 0); err != nil || st.GetErasure() != 0 {
+			t.Errorf("a refused erasure has begun: %v, %v", st, err)
+		}
+	})
+}
