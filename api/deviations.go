@@ -32,7 +32,7 @@ func Deviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1
 }
 
 func asked(req *spexv1.ListDeviationsRequest, version uint64, t model.Transition) bool {
-	return (req.GetSpecVersion() == 0 || req.GetSpecVersion() == version) && (req.GetTransition() == nil || transitionOf(req.GetTransition()) == t)
+	return req.GetRule() == "" && (req.GetSpecVersion() == 0 || req.GetSpecVersion() == version) && (req.GetTransition() == nil || transitionOf(req.GetTransition()) == t)
 }
 
 func transitionOf(t *typesv1.Transition) model.Transition {

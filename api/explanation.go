@@ -3,9 +3,11 @@ package api
 import (
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/internal/wording"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -15,7 +17,19 @@ import (
 
 // explain returns the field explanation of a step. j is its judgement as the response has it.
 func (w *originWords) explain(o fsm.Outcome, j *typesv1.Judgement) string {
-	return explainOutcome(o, j) + w.of(o, j)
+	if o.Findings == nil {
+		return explainOutcome(o, j) + w.of(o, j)
+	}
+	var sentences []string
+	for _, f := range o.Findings.List() {
+		if f.GetKind() == rules.Broken || f.GetKind() == rules.Unchecked {
+			sentences = append(sentences, f.GetExplanation())
+		}
+	}
+	if j != nil || o.Proof != nil || o.Conformance == conformance.Pending {
+		sentences = append(sentences, explainOutcome(o, j)+w.of(o, j))
+	}
+	return strings.Join(sentences, " ")
 }
 
 // explainOutcome returns the explanation without the sentence about the origin.

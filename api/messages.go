@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -22,6 +23,11 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 		Conformance: v.Conformance, Lost: uint32(len(v.Lost)),
 	}
 	m.Deadline, m.PruneAt = timeOf(v.Deadline), timeOf(v.PruneAt)
+	m.BrokenRules, m.OverdueRules, m.UncheckedRules = v.Rules()
+	expected := v.Expected()
+	for _, e := range expected[:min(len(expected), maxExpected)] {
+		m.Expected = append(m.Expected, &spexv1.Expectation{Rule: e.Rule, Key: e.Key, Seq: e.Seq, Deadline: timestamppb.New(e.Deadline), Overdue: e.Overdue})
+	}
 	if len(v.Held) > 0 {
 		m.Held, m.HeldSince, m.WaitsFor = uint32(len(v.Held)), timestamppb.New(v.Held[0].Time), waitsFor(v.Held)
 	}
@@ -95,6 +101,7 @@ func Report(shard uint32, r *statev1.ReportRecord) *spexv1.Report {
 		State: r.GetState(), Transition: proto.CloneOf(r.GetTransition()), Judgement: proto.CloneOf(judgement(r.GetJudgement())),
 		ModelMode: r.GetMode(), ModeRevision: r.GetModeRevision(), Rejected: r.GetRejected(), Deadline: timestampOf(r.GetDeadline()), Joint: proto.CloneOf(r.GetJoint()),
 		Origin: r.GetOrigin(), EventTime: timestampOf(r.GetEventTime()), AlsoDeviation: r.GetAlsoDeviation(), LossReason: r.GetLost().GetReason(),
+		Data: rules.Data(r.GetData()).Map(),
 	}
 	switch r.GetKind() {
 	case typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION:
@@ -108,6 +115,12 @@ func Report(shard uint32, r *statev1.ReportRecord) *spexv1.Report {
 // ExplainReport adds to the result of Report what only the shard can say about a step that deviates or
 // proves a run violation.
 func ExplainReport(machine *fsm.Shard, r *statev1.ReportRecord, m *spexv1.Report) {
+	if r.GetFinding() != nil {
+		m.Finding = machine.Finding(r)
+		if m.Explanation = m.Finding.Explanation; m.Kind == rules.Broken {
+			m.Conformance = conformance.Forbidden
+		}
+	}
 	if r.GetJudgement() == nil && r.GetRunViolation() == nil {
 		return
 	}

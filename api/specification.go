@@ -27,6 +27,9 @@ func Introduces(c fsm.Cluster) bool { return c.FeatureLevel >= levelIntroduce }
 
 // CheckFeatures refuses a specification that needs a higher feature level than the cluster has.
 func CheckFeatures(c fsm.Cluster, s *typesv1.Specification) error {
+	if c.FeatureLevel < fsm.LevelRules && (len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0) {
+		return needsRules(c, fmt.Sprintf("the specification %q has rules, data, timeouts or a description", s.GetName()))
+	}
 	if c.FeatureLevel < levelCauses && (len(s.GetParts()) > 0 || s.GetCauseTimeout() != nil) {
 		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
 			"the specification %q uses parts or cause_timeout. They need feature level %d, and the cluster has level %d: upgrade all nodes first", s.GetName(), levelCauses, c.FeatureLevel)

@@ -1,9 +1,12 @@
 package api
 
 import (
+	"fmt"
+
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -23,6 +26,8 @@ func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 		c.add(spec.CheckState("to_state", r.ToState))
 	}
 	c.eventTime(&r.EventTime)
+	c.eventTime(&r.QuietUntil)
+	c.add(spec.CheckData(r.Data))
 	c.commandSize(r)
 	c.requestID(ids, &r.RequestId, false, "")
 	c.after(r)
@@ -33,6 +38,9 @@ func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 // cannot hold steps yet applies them in the order in which they arrive: for such a cluster,
 // CheckStep clears the list of steps that the step follows from (the field after).
 func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
+	if c.FeatureLevel < fsm.LevelRules && (len(r.Data) > 0 || r.QuietUntil != nil) {
+		return needsRules(c, fmt.Sprintf("the step %q has data or quiet_until", r.Action))
+	}
 	if c.FeatureLevel >= levelCauses {
 		return nil
 	}
@@ -50,7 +58,7 @@ func StepCommand(r *spexv1.TransitionRequest, specs []string) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_Step{Step: &statev1.Step{
 		Key: &statev1.Key{Namespace: r.GetNamespace(), Id: r.GetId()}, Action: r.GetAction(), ToState: r.GetToState(),
 		RequestId: r.GetRequestId(), ExpectedSeq: r.GetExpectedSeq(), EventTime: UnixNanos(r.GetEventTime()), Incarnation: r.GetIncarnation(), After: r.GetAfter(),
-		Specs: specs,
+		Specs: specs, Data: string(rules.DataOf(r.GetData())), QuietUntil: UnixNanos(r.GetQuietUntil()),
 	}}}
 }
 
@@ -62,6 +70,7 @@ func StepResponse(shard uint32, r *fsm.StepResult) *spexv1.StepResponse {
 		Rejected: r.Rejected, Duplicate: r.Duplicate, OffModel: r.OffModel, RunViolation: r.RunViolation,
 		Spec: r.Spec.Name, SpecVersion: r.Spec.Version, ModelVersion: r.ModelVersion, Shard: shard, Index: r.Index,
 		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin,
+		Findings: r.Findings.List(), BrokenRules: r.Findings.Rules(rules.Broken), UncheckedRules: r.Findings.Rules(rules.Unchecked),
 	}
 	var origins originWords
 	m.Explanation = origins.explain(r.Outcome, m.Judgement)
@@ -86,6 +95,7 @@ func step(s *fsm.StepView, origins *originWords) *spexv1.Step {
 		Seq: s.Seq, FromState: s.From, Action: s.Action, State: s.State, Time: timestamppb.New(s.Time), EventTime: timeOf(s.EventTime),
 		Verdict: s.Verdict, Judgement: j, RunViolation: s.RunViolation, Allowed: s.Allowed,
 		Conformance: s.Conformance, Explanation: origins.explain(s.Outcome, j), Origin: s.Origin, TimedOut: s.TimedOut,
+		Data: s.Data.Map(), Findings: s.Findings.List(),
 	}
 }
 
@@ -95,7 +105,7 @@ func held(h *fsm.HeldView) *spexv1.HeldStep {
 	}
 	m := &spexv1.HeldStep{
 		RequestId: h.RequestID, Action: h.Action, ToState: h.State, WaitsFor: h.WaitsFor,
-		Time: timestamppb.New(h.Time), Until: timestamppb.New(h.Until),
+		Time: timestamppb.New(h.Time), Until: timestamppb.New(h.Until), Data: h.Data.Map(),
 	}
 	m.EventTime = timeOf(h.EventTime)
 	return m

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/deviationsum"
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -54,6 +55,7 @@ type version struct {
 	table      [sha256.Size]byte
 	deviations map[model.Transition]*statev1.DeviationRecord
 	overflow   *statev1.OverflowRecord
+	ruleCounts []*typesv1.RuleCounts
 }
 
 func (c *content) version(key *statev1.SpecKey) *version {
@@ -130,6 +132,7 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		}
 		v := b.version(kind.Spec.GetSpec())
 		b.current, v.overflow = v, deviationsum.Overflow(v.overflow, kind.Spec.GetOverflow())
+		v.ruleCounts = rules.SumAll(v.ruleCounts, kind.Spec.GetRuleCounts())
 		if table := kind.Spec.GetFrontierTable(); v.shard.GetFrontierTable() == nil && table != nil {
 			v.table = tableHash(table)
 		} else if v.shard.GetFrontierTable() != nil {
@@ -287,7 +290,7 @@ func (v *version) forShard(mine func(*statev1.Key) bool) []*statev1.Record {
 		ModelVersion: v.model.GetVersion(), FrontierTable: v.shard.GetFrontierTable(),
 	}
 	if mine(&statev1.Key{Namespace: v.key.Namespace, Id: v.key.Name}) { // one shard gets it, whichever
-		spec.Overflow = v.overflow
+		spec.Overflow, spec.RuleCounts = v.overflow, v.ruleCounts
 	}
 	// The deviations that are harmless together are those that the catalog judged, or else those of one shard.
 	pending := v.pending

@@ -20,6 +20,9 @@ import (
 
 // InitInstance begins an instance.
 func (n *Node) InitInstance(ctx context.Context, req *spexv1.InitInstanceRequest) (*spexv1.StepResponse, error) {
+	if err := api.CheckClock(n.catalog.machine.Cluster(), req); err != nil {
+		return nil, err
+	}
 	return n.beginInstance(ctx, req, func(version uint64, refused string) *peerv1.ForwardRequest {
 		init := proto.CloneOf(req) // an abandoned attempt may still be reading req
 		init.SpecVersion = version
@@ -243,6 +246,7 @@ func (n *Node) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsReq
 	}
 	found = slices.DeleteFunc(found, func(d *spexv1.DeviationInfo) bool { return hidden(d.GetSpec(), d.GetSpecVersion()) })
 	overflow := slices.DeleteFunc(api.MergeOverflow(answers), func(o *spexv1.DeviationOverflow) bool { return hidden(o.GetSpec(), o.GetSpecVersion()) })
+	resp.Rules = slices.DeleteFunc(api.MergeRules(answers, req), func(r *spexv1.RuleInfo) bool { return hidden(r.GetSpec(), r.GetSpecVersion()) })
 	n.noteRejections(ctx, req, found)
 	resp.Deviations = api.SelectDeviations(found, req)
 	resp.Truncated = resp.Truncated || len(resp.Deviations) == int(req.GetLimit()) && len(found) > len(resp.Deviations)

@@ -115,7 +115,7 @@ func (r *replica) serveDeviations(ctx context.Context, req *spexv1.ListDeviation
 	if _, err := r.prepareRead(ctx, req.GetConsistency(), 0); err != nil {
 		return nil, err
 	}
-	resp := &spexv1.ListDeviationsResponse{Deviations: api.Deviations(r.machine, req), Overflow: api.Overflow(r.machine, req)}
+	resp := &spexv1.ListDeviationsResponse{Deviations: api.Deviations(r.machine, req), Overflow: api.Overflow(r.machine, req), Rules: api.Rules(r.machine, req)}
 	boundDeviations(resp)
 	return resp, nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -21,6 +22,8 @@ type deadlineKind uint8
 // before it removes the instance.
 const (
 	timeoutDeadline deadlineKind = iota
+	// ruleDeadline is the earliest of the deadlines that package rules keeps.
+	ruleDeadline
 	pruneDeadline
 	deadlineKinds
 )
@@ -108,6 +111,9 @@ func (r *instanceRules) mayPrune(state string) bool {
 // counts reports whether the deadlines of instances in the state count now: the shard acts only on deadlines that
 // count. If it is in doubt whether the state is terminal, an instance neither times out nor is pruned for that.
 func (s *Shard) counts(p *specState, kind deadlineKind, state string) bool {
+	if kind == ruleDeadline {
+		return true
+	}
 	if kind == timeoutDeadline {
 		return p.rules.inTerminal || s.endingOf(p, state) == unfinished
 	}
@@ -119,13 +125,14 @@ func (s *Shard) counts(p *specState, kind deadlineKind, state string) bool {
 
 // allows returns how long an instance may go without a step, whether that counts now or not.
 // An instance without a history has no deadline.
-func (r *instanceRules) allows(kind deadlineKind, inst *instance) (d int64, ok bool) {
-	switch {
+func (p *specState) allows(kind deadlineKind, inst *instance) (d int64, ok bool) {
+	switch r := p.rules; {
 	case inst.history.len() == 0:
 	case kind == timeoutDeadline && r.timeout > 0 && inst.timedOut != inst.seq:
-		return r.timeout, true
+		return r.timeout, !p.ruleSet.Times(inst.rules, inst.state)
 	case kind == pruneDeadline && r.prune > 0 && r.mayPrune(inst.state):
-		return r.prune, true
+		_, waits := rules.Next(inst.rules)
+		return r.prune, !waits
 	}
 	return 0, false
 }
@@ -133,7 +140,7 @@ func (r *instanceRules) allows(kind deadlineKind, inst *instance) (d int64, ok b
 // deadlineOf returns the deadline of an instance, whether it counts now or not. It counts from the last step, or from
 // the end of a later restore.
 func (s *Shard) deadlineOf(kind deadlineKind, inst *instance) (at int64, ok bool) {
-	d, ok := s.spec(inst.spec).rules.allows(kind, inst)
+	d, ok := s.spec(inst.spec).allows(kind, inst)
 	if !ok {
 		return 0, false
 	}
@@ -154,9 +161,12 @@ func (s *Shard) schedule(key Key, inst *instance) { s.index(key, inst, s.addDead
 func (s *Shard) unschedule(key Key, inst *instance) { s.index(key, inst, s.removeDeadline) }
 
 func (s *Shard) index(key Key, inst *instance, change func(*deadlineGroup, deadline)) {
-	rules := s.spec(inst.spec).rules
+	p := s.spec(inst.spec)
+	if due, ok := rules.Next(inst.rules); ok {
+		change(&deadlineGroup{kind: ruleDeadline, spec: inst.spec}, deadline{at: due, ref: inst.ref(key)})
+	}
 	for kind := range deadlineKinds {
-		if d, ok := rules.allows(kind, inst); ok {
+		if d, ok := p.allows(kind, inst); ok {
 			last := inst.history.at(inst.seq).time
 			restored := s.restore.covers(last)
 			if restored {

@@ -86,7 +86,13 @@ func (e eraser) reports(log *reports.Log) {
 		if !e.covers(StepRefOf(r.GetStep())) {
 			return
 		}
-		r.Step.Key.Id = erasedID
+		r.Step.Key.Id, r.Data = erasedID, ""
+		if f := r.Finding; f != nil && f.Rule != "" { // the key of a timeout is its state
+			f.Key, f.Values, f.MissingCauses = nil, nil, nil
+			if f.Text != "" {
+				f.Text = erasedID
+			}
+		}
 		if r.Lost != nil {
 			r.Lost.RequestId = ""
 		}

@@ -37,7 +37,7 @@ func (p *specState) specifies(t model.Transition) bool {
 // noteTaken also finds the later steps whose action the specification lacks.
 func (s *Shard) noteTaken(p *specState, key Key, in *instance, seq uint64) {
 	if in.trail == nil {
-		s.noteConformance(p, in, conformance.OK)
+		s.noteConformance(p, in, seq, conformance.OK)
 		return
 	}
 	c, _ := p.conformanceAt(&in.history, in.trail, seq)
@@ -50,7 +50,7 @@ func (s *Shard) noteTaken(p *specState, key Key, in *instance, seq uint64) {
 			Kind: typesv1.RunViolationKind_RUN_VIOLATION_KIND_FORBIDDEN, Seq: seq, FoundSeq: seq, Action: st.t.Action, WhileLearning: true,
 		}}})
 	}
-	s.noteConformance(p, in, c)
+	s.noteConformance(p, in, seq, c)
 }
 
 // learnViolation counts and reports a forbidden step that waited for a seal, and that the model has learned instead.
@@ -130,7 +130,7 @@ func (s *Shard) addContext(rec *record, res *StepResult) {
 		return
 	}
 	in := rec.live
-	v := InstanceView{spec: s.spec(in.spec), history: in.history, trail: in.trail, timedOut: in.timedOut} // all that Step reads
+	v := InstanceView{Key: rec.key, spec: s.spec(in.spec), history: in.history, trail: in.trail, timedOut: in.timedOut} // all that Step reads
 	res.Context = &StepContext{Meta: in.metaMap(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
 	for seq := max(in.history.first, res.Ref.Seq-min(res.Ref.Seq, contextSteps)+1); seq <= res.Ref.Seq; seq++ {
 		if step, ok := v.Step(seq); ok {

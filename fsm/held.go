@@ -342,7 +342,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (StepRef, bool) {
 	case outside(rec, st.cmd.GetSpecs()) != nil:
 		reason = typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED
 	default:
-		res := s.takeStep(rec, st.cmd, s.stepBody(st.cmd), c)
+		res := s.takeStep(rec, st.cmd, s.stepBody(st.cmd), c, st.at)
 		if res.Err == nil {
 			return res.Value.(*StepResult).Ref, true
 		}

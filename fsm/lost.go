@@ -27,7 +27,7 @@ func (s *Shard) lose(rec *record, key Key, st heldStep, reason typesv1.LossReaso
 		if rec != nil && rec.live != nil {
 			t.From, report.State, report.Step = rec.live.state, rec.live.state, rec.live.ref(key).Proto()
 		}
-		report.EventTime = st.cmd.GetEventTime()
+		report.EventTime, report.Data = st.cmd.GetEventTime(), st.cmd.GetData()
 		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: report.EventTime, LostTime: s.now, Reason: reason}
 		s.keepLost(rec, key, report.Lost)
 	}

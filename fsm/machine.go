@@ -48,6 +48,9 @@ const LevelBehind = 4
 // and timeouts with their instances, asks the specification which states are terminal, and makes room for new deviations.
 const LevelLookup = 5
 
+// LevelRules is the first feature level with the data of steps, rules, timeouts by state, and withdrawn timeouts.
+const LevelRules = 6
+
 // maxTime bounds the clock of a machine, so that adding any of its durations to
 // a time cannot overflow.
 const maxTime = math.MaxInt64 / 2

@@ -61,6 +61,7 @@ const (
 	packedInit
 	packedTrail
 	packedLost
+	packedRules
 )
 
 // Flags of a packed request, beside its kind.
@@ -69,7 +70,8 @@ const (
 	// packedUUID is set when the id is a UUID in the usual form.
 	packedUUID = 1 << 3
 	// packedStep is set when the history has the step of the request, with the same values.
-	packedStep = 1 << 4
+	packedStep   = 1 << 4
+	packedBroken = 1 << 5
 )
 
 // pack returns the packed form of a record without its key. ok is false for a record that must stay as it is: a long
@@ -88,7 +90,7 @@ func (p *packer) pack(r *record) (packed string, ok bool) {
 		first = r.window.At(0)
 	}
 	if in != nil {
-		flags |= packedLive | byte(flagIf(in.trail != nil, packedTrail))
+		flags |= packedLive | byte(flagIf(in.trail != nil, packedTrail)|flagIf(in.rules != nil, packedRules))
 		if in.offModel {
 			flags |= packedOffModel
 		}
@@ -136,6 +138,9 @@ func (p *packer) packInstance(b []byte, in *instance, flags byte) []byte {
 	if in.trail != nil {
 		b = p.packTrail(b, in.trail)
 	}
+	if in.rules != nil {
+		b = packMessage(b, in.rules)
+	}
 	return packText(b, in.worst)
 }
 
@@ -152,7 +157,7 @@ func packWindow(b []byte, r *record) ([]byte, bool) {
 			return nil, false
 		}
 		var id [16]byte
-		flags := byte(e.Kind)
+		flags := byte(e.Kind) | byte(flagIf(e.Broken, packedBroken))
 		if requests.ParseUUID(&id, e.ID) {
 			flags |= packedUUID
 		}
@@ -228,6 +233,9 @@ func (p *packer) unpack(key Key, packed string) *record {
 	}
 	if flags&packedTrail != 0 {
 		in.trail = p.unpackTrail(&u)
+	}
+	if flags&packedRules != 0 {
+		in.rules = unpackMessage(&u, &statev1.RuleState{})
 	}
 	in.worst = u.text()
 	in.seq = in.history.first + uint64(n) - 1
@@ -330,7 +338,7 @@ func (u *unpacker) window(r *record) {
 		} else {
 			e = requests.Request{Kind: kind, Seq: seq, At: before.At + u.varint(), Incarnation: r.incarnation + uint64(u.varint()), Verdict: typesv1.Verdict(uint32(u.uvarint())), From: u.text()}
 		}
-		e.ID, e.Hash, e.Index = id, hash, index
+		e.ID, e.Hash, e.Index, e.Broken = id, hash, index, flags&packedBroken != 0
 		r.window.Push(e)
 		before = e
 	}

@@ -5,7 +5,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/codec"
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -15,6 +18,8 @@ const (
 	stepJudged
 	stepOrigin
 	stepTimedOut
+	stepData
+	stepFindings
 	stepFlagBits = iota
 )
 
@@ -42,11 +47,18 @@ func flagIf(set bool, flag uint64) uint64 {
 // packStep packs a step of a history. before is the step before it, or has only a time.
 func (p *packer) packStep(b []byte, h *history, st, before *step) []byte {
 	b = binary.AppendUvarint(b, uint64(uint32(st.verdict))<<stepFlagBits|
-		flagIf(st.eventTime != 0, stepEventTime)|flagIf(st.judgement != nil, stepJudged)|flagIf(st.origin != nil, stepOrigin)|flagIf(st.timedOut, stepTimedOut))
+		flagIf(st.eventTime != 0, stepEventTime)|flagIf(st.judgement != nil, stepJudged)|flagIf(st.origin != nil, stepOrigin)|flagIf(st.timedOut, stepTimedOut)|
+		flagIf(st.data != "", stepData)|flagIf(st.findings != nil, stepFindings))
 	b = p.packTransition(b, st.t, before.t, st.verdict == typesv1.Verdict_VERDICT_OK)
 	b = binary.AppendVarint(b, st.time-before.time)
 	if st.eventTime != 0 {
 		b = binary.AppendVarint(b, st.eventTime-st.time)
+	}
+	if st.data != "" {
+		b = packText(b, string(st.data))
+	}
+	if st.findings != nil {
+		b = packMessage(b, &statev1.StepRecord{Findings: st.findings.List()})
 	}
 	if st.judgement != nil {
 		b = p.judgements.pack(b, st.judgement)
@@ -67,6 +79,12 @@ func (p *packer) unpackStep(u *unpacker, h *history, before *step) step {
 	st.t, st.time = p.unpackTransition(u, before.t), before.time+u.varint()
 	if flags&stepEventTime != 0 {
 		st.eventTime = st.time + u.varint()
+	}
+	if flags&stepData != 0 {
+		st.data = rules.Data(u.text())
+	}
+	if flags&stepFindings != 0 {
+		st.findings = findingsOf(unpackMessage(u, &statev1.StepRecord{}).Findings)
 	}
 	if flags&stepJudged != 0 {
 		st.judgement = p.judgements.unpack(u)
@@ -110,6 +128,16 @@ func (p *packer) unpackTransition(u *unpacker, before *model.Transition) *model.
 	default:
 		return p.transitions.values[form-transitionNumbered]
 	}
+}
+
+func packMessage(b []byte, m proto.Message) []byte {
+	b, _ = codec.Append(binary.AppendUvarint(b, uint64(codec.Size(m))), m) // never fails
+	return b
+}
+
+func unpackMessage[M codec.Generated](u *unpacker, m M) M {
+	_ = m.UnmarshalVT([]byte(u.text())) // never fails: packMessage has encoded it
+	return m
 }
 
 // maxSharedMessages bounds the messages of a dictionary, which never forgets one.

@@ -131,6 +131,8 @@ type instance struct {
 	timedOut uint64
 	// trail is nil until the instance leaves the model.
 	trail *trail
+	// rules is immutable. It is nil until a rule or the timeout of a state has to remember something.
+	rules *statev1.RuleState
 	// awaiting counts the steps of this incarnation that have no verdict.
 	awaiting uint32
 	// The request that began the incarnation is remembered as long as the incarnation lives.

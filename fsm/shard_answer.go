@@ -135,7 +135,14 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 	} else {
 		res.Conformance = sp.recalled(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
 	}
-	res.Allowed, res.Rejected = res.Conformance == conformance.New, sp.rejects(res)
+	res.Rejected = sp.rejects(res)
+	if live && inst.history.has(e.Seq) {
+		sp.addFindings(&res.Outcome, inst.history.at(e.Seq), rec.key.ID)
+	}
+	if e.Broken || res.Findings.broken() {
+		res.Conformance, res.Rejected = conformance.Forbidden, res.Rejected || rejectsRule(definition.GetErrorPolicy())
+	}
+	res.Allowed = res.Conformance == conformance.New
 	if res.Judgement != nil || res.Rejected || res.Allowed || res.RunViolation.GetFoundSeq() == e.Seq {
 		s.addContext(rec, res)
 	}

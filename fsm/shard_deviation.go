@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/deviationsum"
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -18,6 +19,7 @@ type occurrence struct {
 	t model.Transition
 	// at is the time of the step, or the current time if the history no longer has the step. event is its event time.
 	at, event int64
+	data      rules.Data
 	judgement *typesv1.Judgement
 	origin    *typesv1.Origin
 	// proof is set if only the run of the instance shows that the step is forbidden.
@@ -27,7 +29,7 @@ type occurrence struct {
 // occurrenceAt describes a step of the history of an instance.
 func (s *Shard) occurrenceAt(p *specState, key Key, in *instance, seq uint64) occurrence {
 	st := in.history.at(seq)
-	o := occurrence{ref: StepRef{Key: key, Incarnation: in.incarnation, Seq: seq}, t: *st.t, at: st.time, judgement: st.judgement, origin: st.origin}
+	o := occurrence{ref: StepRef{Key: key, Incarnation: in.incarnation, Seq: seq}, t: *st.t, at: st.time, data: st.data, judgement: st.judgement, origin: st.origin}
 	if s.level >= levelEventTimes {
 		o.event = st.eventTime
 	}
@@ -41,7 +43,7 @@ func (s *Shard) occurrenceAt(p *specState, key Key, in *instance, seq uint64) oc
 func (s *Shard) deviate(p *specState, in *instance, o occurrence) {
 	f := p.facts(o.t, o.judgement.GetVerdict(), o.judgement)
 	f.Proven = o.proof != nil
-	s.noteConformance(p, in, conformance.Of(f))
+	s.noteConformance(p, in, o.ref.Seq, conformance.Of(f))
 	switch {
 	case o.origin.GetDeviates():
 		s.countConsequence(p, in, o)
@@ -68,12 +70,15 @@ type deviationReport struct {
 func (r *deviationReport) Record() *statev1.ReportRecord {
 	return &statev1.ReportRecord{
 		Spec: r.spec.Proto(), Step: r.ref.Proto(), State: r.t.To, Transition: transitionProto(r.t),
-		Judgement: r.judgement, Origin: r.origin, RunViolation: r.proof, EventTime: r.event,
+		Judgement: r.judgement, Origin: r.origin, RunViolation: r.proof, EventTime: r.event, Data: string(r.data),
 	}
 }
 
 // noteConformance records the final conformance of a step: for the metrics, and at its instance if there is one.
-func (s *Shard) noteConformance(p *specState, in *instance, c string) {
+func (s *Shard) noteConformance(p *specState, in *instance, seq uint64, c string) {
+	if in != nil && in.rules.GetBroken() != 0 && in.history.has(seq) && in.history.at(seq).findings.broken() {
+		c = conformance.Forbidden
+	}
 	s.activityOf(p.key).step(c)
 	if in != nil && c != conformance.OK && s.level >= LevelLookup {
 		in.worst = conformance.Worse(in.worst, c)

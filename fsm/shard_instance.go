@@ -105,11 +105,14 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	for _, k := range slices.Sorted(maps.Keys(c.GetMeta())) {
 		inst.meta = append(inst.meta, &statev1.MetaEntry{Key: k, Value: c.GetMeta()[k]})
 	}
+	if c.GetEventClock() {
+		inst.rules = &statev1.RuleState{EventClock: true}
+	}
 	next := &record{key: key, live: inst, incarnation: inst.incarnation, spec: inst.spec}
 	if rec != nil {
 		next.window, next.lost = rec.window, rec.lostFor(sp.key.Name)
 	}
-	res := s.storeStep(next, sp, model.Init(state), request{id: c.GetRequestId(), kind: requests.Init, hash: body.Hash, given: given{eventTime: c.GetEventTime()}})
+	res := s.storeStep(next, sp, model.Init(state), request{id: c.GetRequestId(), kind: requests.Init, hash: body.Hash, given: given{eventTime: c.GetEventTime()}, arrived: s.now})
 	if res.Err == nil {
 		s.live++
 		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: inst.spec.Proto(), Step: inst.ref(key).Proto(), State: state})
@@ -174,7 +177,7 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 			return Result{Err: err}
 		}
 	}
-	res := s.takeStep(rec, c, body, follows)
+	res := s.takeStep(rec, c, body, follows, s.now)
 	if res.Err == nil {
 		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
 	}
@@ -183,7 +186,7 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 
 // takeStep adds a step to a live instance. follows has what the shard knows of the causes of the step. If the
 // step names no state, the specification decides where the action leads.
-func (s *Shard) takeStep(rec *record, c *statev1.Step, body requests.Body, follows causes) Result {
+func (s *Shard) takeStep(rec *record, c *statev1.Step, body requests.Body, follows causes, arrived int64) Result {
 	sp := s.spec(rec.live.spec)
 	t := model.Transition{From: rec.live.state, Action: c.GetAction(), To: c.GetToState()}
 	if t.To == "" {
@@ -192,7 +195,10 @@ func (s *Shard) takeStep(rec *record, c *statev1.Step, body requests.Body, follo
 			return Result{Err: err}
 		}
 	}
-	return s.storeStep(s.records.own(rec), sp, t, request{id: c.GetRequestId(), kind: requests.Step, hash: body.Hash, given: givenBy(c), cause: follows.last, missing: follows.missing})
+	return s.storeStep(s.records.own(rec), sp, t, request{
+		id: c.GetRequestId(), kind: requests.Step, hash: body.Hash, given: givenBy(c), cause: follows.last, missing: follows.missing,
+		arrived: arrived, quietUntil: c.GetQuietUntil(),
+	})
 }
 
 type request struct {
@@ -204,6 +210,8 @@ type request struct {
 	cause uint64
 	// missing has the requests that the step waited for in vain.
 	missing []string
+	// arrived is before the time of the entry for a step that was held. quietUntil is that of the command.
+	arrived, quietUntil int64
 }
 
 // storeStep stores a step in the record next, which the caller must own. If storeStep refuses the step, it has not
@@ -219,9 +227,13 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 	}
 	r.time, r.given = s.now, req.given
 	s.unschedule(next.key, inst)
+	s.withdrawTimeout(sp, next.key, inst, &req)
 	inst.seq++
 	inst.state = r.t.To
 	inst.history.append(r.step, historyLimit(sp.definition))
+	if sp.ruleSet.Concerns(inst.rules, t.Action, t.To) {
+		s.checkRules(sp, next.key, inst, &req)
+	}
 	found := s.advanceRun(sp, inst, r.leaves)
 	s.forbidByRun(sp, inst, inst.seq)
 	s.reportViolations(sp, next.key, inst, found)
@@ -239,7 +251,7 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 		o.t = *r.judged
 		s.deviate(sp, inst, o)
 	}
-	done := requests.Request{ID: req.id, Hash: req.hash, At: s.now, Kind: req.kind, Incarnation: inst.incarnation, Seq: inst.seq, From: st.t.From, Verdict: st.verdict, Index: s.applied}
+	done := requests.Request{ID: req.id, Hash: req.hash, At: s.now, Kind: req.kind, Incarnation: inst.incarnation, Seq: inst.seq, From: st.t.From, Verdict: st.verdict, Index: s.applied, Broken: st.findings.broken()}
 	if req.kind == requests.Init {
 		done.From = st.t.To
 	}

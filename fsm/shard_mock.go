@@ -52,7 +52,7 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 			next.lost = rec.lostFor(sp.key.Name)
 		}
 	}
-	next.live = &instance{incarnation: next.incarnation, spec: sp.key, createdAt: s.now, seq: 1, state: c.GetState(), history: history{first: 2}}
+	next.live = &instance{incarnation: next.incarnation, spec: sp.key, createdAt: s.now, seq: 1, state: c.GetState(), history: history{first: 2}, rules: sp.ruleSet.Unknown()}
 	for _, k := range slices.Sorted(maps.Keys(c.GetMeta())) {
 		next.live.meta = append(next.live.meta, &statev1.MetaEntry{Key: k, Value: c.GetMeta()[k]})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm/versioned"
 	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -32,7 +33,10 @@ type specState struct {
 	derived *derived
 	// rules has the rules of the definition about the age of instances.
 	rules *instanceRules
-	mode  typesv1.ModelMode
+	// ruleSet has its rules about data and deadlines. ruleCounts is in their order, and changes in place.
+	ruleSet    *rules.Set
+	ruleCounts []*typesv1.RuleCounts
+	mode       typesv1.ModelMode
 	// modeRevision is the catalog's count of mode changes; it only grows.
 	modeRevision uint64
 	// model has the transitions of the catalog at modelVersion.
@@ -100,6 +104,10 @@ func newSpecState(key SpecKey) *specState {
 // define sets the definition. If it is nil, the specification counts as not installed.
 func (p *specState) define(d *typesv1.Specification) {
 	p.definition, p.rules, p.phrases, p.derived = d, rulesOf(d), &phrasebook{known: map[phraseKey]*typesv1.Judgement{}}, &derived{}
+	p.ruleSet = rules.New(d)
+	for len(p.ruleCounts) < p.ruleSet.Len() {
+		p.ruleCounts = append(p.ruleCounts, &typesv1.RuleCounts{})
+	}
 	p.places = sync.OnceValue(func() *spec.Map { return spec.NewMap(d) })
 	p.table = sync.OnceValue(func() *lookup.Table { return lookup.New(d) })
 	p.specified = make(map[model.Transition]struct{}, len(d.GetTransitions())+1)
@@ -114,7 +122,7 @@ func (p *specState) define(d *typesv1.Specification) {
 func (p *specState) clone() *specState {
 	clear(p.unshared)
 	c := *p
-	c.specified, c.accepted = nil, p.accepted.Clone()
+	c.specified, c.accepted, c.ruleCounts = nil, p.accepted.Clone(), rules.SumAll(p.ruleCounts, nil)
 	c.model, c.learned, c.pending, c.deviations = p.model.Clone(), p.learned.Clone(), p.pending.Clone(), p.deviations.Copy()
 	return &c
 }

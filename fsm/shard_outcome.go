@@ -16,6 +16,8 @@ type Outcome struct {
 	Origin *typesv1.Origin
 	// Proof is set if only the run of the instance shows that the step is forbidden.
 	Proof *typesv1.RunViolation
+	// Findings has what rules and timeouts of states found at the step, with explanations; nil if nothing.
+	Findings *Findings
 }
 
 // facts returns what decides the conformance of a step by itself. p and j may be nil.

@@ -42,6 +42,7 @@ type InstanceView struct {
 	timedOut uint64
 	history  history
 	trail    *trail
+	rules    *statev1.RuleState
 	spec     *specState
 }
 
@@ -50,7 +51,7 @@ func (s *Shard) viewOf(r *record) *InstanceView {
 	v := &InstanceView{
 		spec: s.spec(in.spec),
 		Key:  r.key, Incarnation: in.incarnation, Spec: in.spec, CreatedAt: time.Unix(0, in.createdAt),
-		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, trail: in.trail,
+		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, trail: in.trail, rules: in.rules,
 	}
 	v.RunViolation, v.Conformance = v.spec.message(in.trail.foundBy(in.seq)), v.spec.conformanceOf(in)
 	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.key), r.lost, in.timedOut

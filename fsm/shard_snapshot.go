@@ -84,7 +84,7 @@ func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 }
 
 func (p *specState) records(emit func(*statev1.Record) error) error {
-	rec := &statev1.SpecRecord{Spec: p.key.Proto(), Specification: p.definition, Mode: p.mode, ModeRevision: p.modeRevision, ModelVersion: p.modelVersion, PendingVersion: p.pendingVersion, FrontierTable: p.frontierTable, DroppedAt: p.droppedAt, Overflow: p.overflow}
+	rec := &statev1.SpecRecord{Spec: p.key.Proto(), Specification: p.definition, Mode: p.mode, ModeRevision: p.modeRevision, ModelVersion: p.modelVersion, PendingVersion: p.pendingVersion, FrontierTable: p.frontierTable, DroppedAt: p.droppedAt, Overflow: p.overflow, RuleCounts: p.ruleCounts}
 	if err := emit(&statev1.Record{Kind: &statev1.Record_Spec{Spec: rec}}); err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (r *record) records(emit func(*statev1.Record) error) error {
 		rec.Live, rec.Meta, rec.Seq, rec.State = true, in.meta, in.seq, in.state
 		rec.CreatedAt, rec.OffModel, rec.Awaiting = in.createdAt, in.offModel, in.awaiting
 		rec.InitRequestId, rec.InitHash, rec.FirstKept = in.initRequest, in.initHash, in.history.first
-		rec.TimedOutSeq, rec.Conformance = in.timedOut, in.worst
+		rec.TimedOutSeq, rec.Conformance, rec.Rules = in.timedOut, in.worst, in.rules
 		in.trail.write(rec)
 	}
 	if err := emit(&statev1.Record{Kind: &statev1.Record_Instance{Instance: rec}}); err != nil {
@@ -154,7 +154,7 @@ func (r *record) records(emit func(*statev1.Record) error) error {
 		for ; i < r.window.Len() && len(run.Entries) < recordRun; i++ {
 			e := r.window.At(i)
 			run.Entries = append(run.Entries, &statev1.SeenRecord{
-				RequestId: e.ID, Hash: e.Hash, At: e.At, Kind: uint32(e.Kind), Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.From, Verdict: e.Verdict, Index: e.Index,
+				RequestId: e.ID, Hash: e.Hash, At: e.At, Kind: uint32(e.Kind), Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.From, Verdict: e.Verdict, Index: e.Index, Broken: e.Broken,
 			})
 		}
 		if err := emit(&statev1.Record{Kind: &statev1.Record_Window{Window: run}}); err != nil {

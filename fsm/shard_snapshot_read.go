@@ -138,6 +138,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.spec.mode, b.spec.modeRevision = c.GetMode(), c.GetModeRevision()
 		b.spec.modelVersion, b.spec.pendingVersion = c.GetModelVersion(), c.GetPendingVersion()
 		b.spec.droppedAt, b.spec.overflow = c.GetDroppedAt(), c.GetOverflow()
+		copy(b.spec.ruleCounts, c.GetRuleCounts())
 		if old := b.specs[b.spec.key]; old != nil {
 			b.spec.uses = old.uses
 		}
@@ -235,7 +236,7 @@ func restoreInstance(r *statev1.InstanceRecord) *record {
 		rec.live = &instance{
 			incarnation: r.GetIncarnation(), spec: rec.spec, meta: r.GetMeta(), createdAt: r.GetCreatedAt(),
 			seq: r.GetSeq(), state: r.GetState(), history: history{first: r.GetFirstKept()}, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
-			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(),
+			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(),
 		}
 	}
 	return rec
@@ -282,7 +283,7 @@ func (b *shardRestore) restoreWindow(w *statev1.WindowRecord) error {
 		}
 		b.rec.window.Push(requests.Request{
 			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),
-			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index,
+			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(),
 		})
 	}
 	return nil

@@ -3,6 +3,7 @@ package fsm
 import (
 	"time"
 
+	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -40,6 +41,9 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 	rec := s.lastStep(ref)
 	if rec == nil {
 		return Result{Value: res}
+	}
+	if due, ok := rules.Next(rec.live.rules); ok && due < s.now {
+		rec, res.Fired = s.expireRules(rec), true
 	}
 	at, over := s.pastDeadline(timeoutDeadline, rec.live)
 	if !over {
@@ -107,6 +111,11 @@ func (s *Shard) addDeadlines(v *InstanceView, inst *instance) *InstanceView {
 		v.Deadline = time.Unix(0, at)
 	} else if v.TimedOut {
 		v.Deadline = v.UpdatedAt.Add(time.Duration(p.rules.timeout))
+	}
+	for _, d := range inst.rules.GetDeadlines() {
+		if d.Rule == rules.StateTimeout {
+			v.Deadline, v.TimedOut = time.Unix(0, d.Due), d.Overdue
+		}
 	}
 	if at, ok := s.deadlineOf(pruneDeadline, inst); ok && s.counts(p, pruneDeadline, inst.state) {
 		v.PruneAt = time.Unix(0, at)

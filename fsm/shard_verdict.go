@@ -92,7 +92,7 @@ func (s *Shard) settle(w *awaitingStep, j *typesv1.Judgement) {
 		}
 		s.noteTaken(p, w.ref.Key, live, w.ref.Seq)
 	default:
-		s.noteConformance(p, live, conformance.OK)
+		s.noteConformance(p, live, w.ref.Seq, conformance.OK)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -26,27 +27,41 @@ type step struct {
 	judgement *typesv1.Judgement
 	// origin is immutable. It is nil unless an earlier step explains why this one is forbidden.
 	origin *typesv1.Origin
+	// findings is nil if rules and timeouts of states found nothing.
+	findings *Findings
 }
 
 // given has what a history keeps of a request, besides its transition.
 type given struct {
 	// eventTime is 0 if the caller gave none.
 	eventTime int64
+	data      rules.Data
 }
 
-func givenBy(c *statev1.Step) given { return given{eventTime: c.GetEventTime()} }
+func givenBy(c *statev1.Step) given {
+	return given{eventTime: c.GetEventTime(), data: rules.Data(c.GetData())}
+}
 
 // stepHash covers the fields that a retry must repeat.
 func stepHash(c *statev1.Step, time string) uint64 {
+	if c.GetData() != "" {
+		return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time, c.GetData())
+	}
 	return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time)
 }
 
 func (st *step) record() *statev1.StepRecord {
-	return &statev1.StepRecord{Transition: transitionProto(*st.t), Time: st.time, EventTime: st.eventTime, Verdict: st.verdict, Judgement: st.judgement, Origin: st.origin, TimedOut: st.timedOut}
+	return &statev1.StepRecord{
+		Transition: transitionProto(*st.t), Time: st.time, EventTime: st.eventTime, Verdict: st.verdict, Judgement: st.judgement, Origin: st.origin, TimedOut: st.timedOut,
+		Data: string(st.data), Findings: st.findings.List(),
+	}
 }
 
 func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
-	return step{t: t, time: r.GetTime(), given: given{eventTime: r.GetEventTime()}, verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut()}
+	return step{
+		t: t, time: r.GetTime(), given: given{eventTime: r.GetEventTime(), data: rules.Data(r.GetData())},
+		verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut(), findings: findingsOf(r.GetFindings()),
+	}
 }
 
 // StepView is one step of a history.
@@ -56,6 +71,7 @@ type StepView struct {
 	Time                time.Time
 	// EventTime is zero when the caller gave none.
 	EventTime time.Time
+	Data      rules.Data
 	Outcome
 	// TimedOut is set if the next step did not come in time.
 	TimedOut  bool
@@ -75,8 +91,9 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	st := v.history.at(seq)
 	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
 	s.Outcome, s.Judgement = v.spec.outcomeAt(&v.history, v.trail, seq)
+	v.spec.addFindings(&s.Outcome, st, v.Key.ID)
 	s.RunViolation, s.Allowed = v.spec.message(v.trail.provedBy(seq)), s.Conformance == conformance.New
-	s.EventTime = eventTime(st.eventTime)
+	s.EventTime, s.Data = eventTime(st.eventTime), st.data
 	return s, true
 }
 
@@ -90,6 +107,7 @@ type HeldView struct {
 	Time     time.Time
 	// EventTime is zero when the caller gave none.
 	EventTime time.Time
+	Data      rules.Data
 	// Until is when the hold ends. The step then gets a sequence number even if requests in WaitsFor have not
 	// arrived. But the shard reports the step as lost if the identifier has no instance by then, if the step belongs
 	// to an instance that no longer exists, or if the shard refuses the step.
@@ -98,7 +116,7 @@ type HeldView struct {
 
 func (s *Shard) heldView(rec *record, st heldStep) *HeldView {
 	v := &HeldView{
-		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
+		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(), Data: rules.Data(st.cmd.GetData()),
 		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until),
 	}
 	if at := st.cmd.GetEventTime(); at != 0 {

@@ -29,7 +29,7 @@ import (
 
 // steering has the fields of a request that only say where its step goes. A history must have every other field, under the
 // same name.
-var steering = []protoreflect.Name{"namespace", "id", "request_id", "incarnation", "after"}
+var steering = []protoreflect.Name{"namespace", "id", "request_id", "incarnation", "after", "quiet_until"}
 
 // renamed has the fields that a history calls otherwise.
 var renamed = map[protoreflect.Name]protoreflect.Name{"to_state": "state", "expected_seq": "seq"}

@@ -283,6 +283,7 @@ func (e *engine) ListDeviations(_ context.Context, req *spexv1.ListDeviationsReq
 	}
 	list := api.SelectDeviations(found, req)
 	resp := &spexv1.ListDeviationsResponse{Deviations: list, Truncated: len(list) == int(req.Limit) && len(found) > len(list)}
+	resp.Rules = api.Rules(e.shard, req)
 	api.SetOverflow(resp, api.Overflow(e.shard, req))
 	return resp, nil
 }

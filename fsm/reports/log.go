@@ -38,7 +38,8 @@ func (l *Log) classOf(kind typesv1.ReportKind) class {
 	case typesv1.ReportKind_REPORT_KIND_INITIALISED, typesv1.ReportKind_REPORT_KIND_DELETED,
 		typesv1.ReportKind_REPORT_KIND_PRUNED, typesv1.ReportKind_REPORT_KIND_MODEL_MODE:
 		return life
-	case typesv1.ReportKind_REPORT_KIND_TIMEOUT:
+	case typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE,
+		typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED, typesv1.ReportKind_REPORT_KIND_WITHDRAWN:
 		if l.timeoutsApart {
 			return timeouts
 		}

@@ -37,6 +37,7 @@ type Request struct {
 	Hash        uint64
 	At          int64
 	Kind        Kind
+	Broken      bool // the step broke a rule
 	Incarnation uint64
 	Seq         uint64
 	From        string // the state before a step, or the initial state

@@ -591,7 +591,7 @@ func (x Forbidden_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Forbidden_Action.Descriptor instead.
 func (Forbidden_Action) EnumDescriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47, 0}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48, 0}
 }
 
 // ReadInfo states how fresh a response is.
@@ -681,8 +681,10 @@ type InitInstanceRequest struct {
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	// The node waits until it has applied this index of the catalog; see ApplySpecificationResponse.
 	MinCatalogIndex uint64 `protobuf:"varint,9,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Only the event times of its steps decide whether the instance is in time, not the clock: for a replay. It needs feature level 6.
+	EventClock    bool `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InitInstanceRequest) Reset() {
@@ -776,6 +778,13 @@ func (x *InitInstanceRequest) GetMinCatalogIndex() uint64 {
 		return x.MinCatalogIndex
 	}
 	return 0
+}
+
+func (x *InitInstanceRequest) GetEventClock() bool {
+	if x != nil {
+		return x.EventClock
+	}
+	return false
 }
 
 type MockInstanceRequest struct {
@@ -901,7 +910,11 @@ type TransitionRequest struct {
 	// this step follows from. Spex holds the step until all of them have arrived, or until
 	// the cause_timeout of the specification has passed. __initialisation__ stands for the request that begins the instance, whatever its
 	// id. Up to 16; not together with expected_seq.
-	After         []string `protobuf:"bytes,180,rep,name=after,proto3" json:"after,omitempty"`
+	After []string `protobuf:"bytes,180,rep,name=after,proto3" json:"after,omitempty"`
+	// The values that rules read: up to 16 fields and 1 KiB. It needs feature level 6, and servers below level 5 ignore it.
+	Data map[string]string `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// For an instance with event_clock: no further step happened until this time, so the deadlines before it have passed.
+	QuietUntil    *timestamppb.Timestamp `protobuf:"bytes,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -999,6 +1012,20 @@ func (x *TransitionRequest) GetAfter() []string {
 	return nil
 }
 
+func (x *TransitionRequest) GetData() map[string]string {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *TransitionRequest) GetQuietUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.QuietUntil
+	}
+	return nil
+}
+
 // HeldStep is a stored step that waits for the steps that it follows from.
 type HeldStep struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1012,6 +1039,7 @@ type HeldStep struct {
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	// When Spex applies the step without them.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
+	Data          map[string]string      `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1091,6 +1119,13 @@ func (x *HeldStep) GetEventTime() *timestamppb.Timestamp {
 func (x *HeldStep) GetUntil() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Until
+	}
+	return nil
+}
+
+func (x *HeldStep) GetData() map[string]string {
+	if x != nil {
+		return x.Data
 	}
 	return nil
 }
@@ -1240,12 +1275,16 @@ type StepResponse struct {
 	// (a learned model is not enough to tell) or "pending" (held, or not judged yet). Empty for a
 	// duplicate whose verdict is no longer kept.
 	Conformance string `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
-	// Why, in a sentence or two; empty for "ok".
+	// Why, in a sentence or two; empty for "ok", unless a rule is unchecked.
 	Explanation string `protobuf:"bytes,231,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	// Set for a forbidden step that an earlier step explains.
-	Origin        *v1.Origin `protobuf:"bytes,232,opt,name=origin,proto3" json:"origin,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Origin *v1.Origin `protobuf:"bytes,232,opt,name=origin,proto3" json:"origin,omitempty"`
+	// The names of the rules that the step broke, and of those that could not be checked. findings has the details.
+	BrokenRules    []string      `protobuf:"bytes,500,rep,name=broken_rules,json=brokenRules,proto3" json:"broken_rules,omitempty"`
+	UncheckedRules []string      `protobuf:"bytes,501,rep,name=unchecked_rules,json=uncheckedRules,proto3" json:"unchecked_rules,omitempty"`
+	Findings       []*v1.Finding `protobuf:"bytes,502,rep,name=findings,proto3" json:"findings,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StepResponse) Reset() {
@@ -1449,6 +1488,27 @@ func (x *StepResponse) GetExplanation() string {
 func (x *StepResponse) GetOrigin() *v1.Origin {
 	if x != nil {
 		return x.Origin
+	}
+	return nil
+}
+
+func (x *StepResponse) GetBrokenRules() []string {
+	if x != nil {
+		return x.BrokenRules
+	}
+	return nil
+}
+
+func (x *StepResponse) GetUncheckedRules() []string {
+	if x != nil {
+		return x.UncheckedRules
+	}
+	return nil
+}
+
+func (x *StepResponse) GetFindings() []*v1.Finding {
+	if x != nil {
+		return x.Findings
 	}
 	return nil
 }
@@ -2188,7 +2248,13 @@ type Instance struct {
 	// The worst conformance of its steps, in the order ok, new, pending, unclear, forbidden.
 	Conformance string `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
 	// How many held steps could not be applied, up to 100.
-	Lost          uint32 `protobuf:"varint,231,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost uint32 `protobuf:"varint,231,opt,name=lost,proto3" json:"lost,omitempty"`
+	// The rules that a step broke, whose deadline passed, and that could not be checked.
+	BrokenRules    []string `protobuf:"bytes,500,rep,name=broken_rules,json=brokenRules,proto3" json:"broken_rules,omitempty"`
+	OverdueRules   []string `protobuf:"bytes,501,rep,name=overdue_rules,json=overdueRules,proto3" json:"overdue_rules,omitempty"`
+	UncheckedRules []string `protobuf:"bytes,502,rep,name=unchecked_rules,json=uncheckedRules,proto3" json:"unchecked_rules,omitempty"`
+	// The steps that rules expect, also overdue ones: up to 16, the earliest first.
+	Expected      []*Expectation `protobuf:"bytes,503,rep,name=expected,proto3" json:"expected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2377,6 +2443,113 @@ func (x *Instance) GetLost() uint32 {
 	return 0
 }
 
+func (x *Instance) GetBrokenRules() []string {
+	if x != nil {
+		return x.BrokenRules
+	}
+	return nil
+}
+
+func (x *Instance) GetOverdueRules() []string {
+	if x != nil {
+		return x.OverdueRules
+	}
+	return nil
+}
+
+func (x *Instance) GetUncheckedRules() []string {
+	if x != nil {
+		return x.UncheckedRules
+	}
+	return nil
+}
+
+func (x *Instance) GetExpected() []*Expectation {
+	if x != nil {
+		return x.Expected
+	}
+	return nil
+}
+
+// Expectation is a deadline of a rule whose step has not come.
+type Expectation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rule  string                 `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The values of the fields of per.
+	Key []string `protobuf:"bytes,2,rep,name=key,proto3" json:"key,omitempty"`
+	// The step that opened it.
+	Seq           uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
+	Deadline      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	Overdue       bool                   `protobuf:"varint,5,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Expectation) Reset() {
+	*x = Expectation{}
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Expectation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Expectation) ProtoMessage() {}
+
+func (x *Expectation) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Expectation.ProtoReflect.Descriptor instead.
+func (*Expectation) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Expectation) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Expectation) GetKey() []string {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Expectation) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Expectation) GetDeadline() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Deadline
+	}
+	return nil
+}
+
+func (x *Expectation) GetOverdue() bool {
+	if x != nil {
+		return x.Overdue
+	}
+	return false
+}
+
 // Step is one entry of a history. The initialisation is seq 1 with an empty `from_state`.
 type Step struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2398,14 +2571,17 @@ type Step struct {
 	Explanation string     `protobuf:"bytes,231,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	Origin      *v1.Origin `protobuf:"bytes,232,opt,name=origin,proto3" json:"origin,omitempty"`
 	// Set if the instance timed out after this step, also once a later step has come.
-	TimedOut      bool `protobuf:"varint,233,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
+	TimedOut bool              `protobuf:"varint,233,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
+	Data     map[string]string `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// What rules found at this step, and the deadlines that it opened and that passed.
+	Findings      []*v1.Finding `protobuf:"bytes,501,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2417,7 +2593,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[18]
+	mi := &file_spex_v1_spex_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2430,7 +2606,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{18}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Step) GetSeq() uint64 {
@@ -2531,6 +2707,20 @@ func (x *Step) GetTimedOut() bool {
 	return false
 }
 
+func (x *Step) GetData() map[string]string {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *Step) GetFindings() []*v1.Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 type GetInstanceResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Instance *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -2545,7 +2735,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2557,7 +2747,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[19]
+	mi := &file_spex_v1_spex_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2570,7 +2760,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{19}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -2617,7 +2807,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2819,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[20]
+	mi := &file_spex_v1_spex_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2832,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{20}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetHistoryRequest) GetNamespace() string {
@@ -2711,7 +2901,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2723,7 +2913,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[21]
+	mi := &file_spex_v1_spex_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2736,7 +2926,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{21}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetHistoryResponse) GetInstance() *Instance {
@@ -2818,7 +3008,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +3020,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[22]
+	mi := &file_spex_v1_spex_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +3033,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{22}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListInstancesRequest) GetNamespace() string {
@@ -2926,7 +3116,7 @@ type ShardFailure struct {
 
 func (x *ShardFailure) Reset() {
 	*x = ShardFailure{}
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2938,7 +3128,7 @@ func (x *ShardFailure) String() string {
 func (*ShardFailure) ProtoMessage() {}
 
 func (x *ShardFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[23]
+	mi := &file_spex_v1_spex_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2951,7 +3141,7 @@ func (x *ShardFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardFailure.ProtoReflect.Descriptor instead.
 func (*ShardFailure) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{23}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ShardFailure) GetShard() uint32 {
@@ -2987,7 +3177,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2999,7 +3189,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[24]
+	mi := &file_spex_v1_spex_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3012,7 +3202,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{24}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -3078,7 +3268,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3280,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[25]
+	mi := &file_spex_v1_spex_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3293,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{25}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteInstanceRequest) GetNamespace() string {
@@ -3147,7 +3337,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3349,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[26]
+	mi := &file_spex_v1_spex_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3362,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{26}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteInstanceResponse) GetDeleted() bool {
@@ -3221,7 +3411,7 @@ type DeleteMatchingRequest struct {
 
 func (x *DeleteMatchingRequest) Reset() {
 	*x = DeleteMatchingRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3423,7 @@ func (x *DeleteMatchingRequest) String() string {
 func (*DeleteMatchingRequest) ProtoMessage() {}
 
 func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[27]
+	mi := &file_spex_v1_spex_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3436,7 @@ func (x *DeleteMatchingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{27}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteMatchingRequest) GetNamespace() string {
@@ -3319,7 +3509,7 @@ type DeleteMatchingResponse struct {
 
 func (x *DeleteMatchingResponse) Reset() {
 	*x = DeleteMatchingResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3521,7 @@ func (x *DeleteMatchingResponse) String() string {
 func (*DeleteMatchingResponse) ProtoMessage() {}
 
 func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[28]
+	mi := &file_spex_v1_spex_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3534,7 @@ func (x *DeleteMatchingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMatchingResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMatchingResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{28}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteMatchingResponse) GetMatched() uint64 {
@@ -3414,7 +3604,7 @@ type ApplySpecificationRequest struct {
 
 func (x *ApplySpecificationRequest) Reset() {
 	*x = ApplySpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3426,7 +3616,7 @@ func (x *ApplySpecificationRequest) String() string {
 func (*ApplySpecificationRequest) ProtoMessage() {}
 
 func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[29]
+	mi := &file_spex_v1_spex_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3439,7 +3629,7 @@ func (x *ApplySpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationRequest.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{29}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ApplySpecificationRequest) GetNamespace() string {
@@ -3491,7 +3681,7 @@ type ApplySpecificationResponse struct {
 
 func (x *ApplySpecificationResponse) Reset() {
 	*x = ApplySpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3693,7 @@ func (x *ApplySpecificationResponse) String() string {
 func (*ApplySpecificationResponse) ProtoMessage() {}
 
 func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[30]
+	mi := &file_spex_v1_spex_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3706,7 @@ func (x *ApplySpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecificationResponse.ProtoReflect.Descriptor instead.
 func (*ApplySpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{30}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ApplySpecificationResponse) GetName() string {
@@ -3650,7 +3840,7 @@ type GetSpecificationRequest struct {
 
 func (x *GetSpecificationRequest) Reset() {
 	*x = GetSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3852,7 @@ func (x *GetSpecificationRequest) String() string {
 func (*GetSpecificationRequest) ProtoMessage() {}
 
 func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[31]
+	mi := &file_spex_v1_spex_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3865,7 @@ func (x *GetSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*GetSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{31}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetSpecificationRequest) GetNamespace() string {
@@ -3710,7 +3900,7 @@ type GetSpecificationResponse struct {
 
 func (x *GetSpecificationResponse) Reset() {
 	*x = GetSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3912,7 @@ func (x *GetSpecificationResponse) String() string {
 func (*GetSpecificationResponse) ProtoMessage() {}
 
 func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[32]
+	mi := &file_spex_v1_spex_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3925,7 @@ func (x *GetSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*GetSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{32}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetSpecificationResponse) GetVersion() uint64 {
@@ -3767,7 +3957,7 @@ type ListSpecificationsRequest struct {
 
 func (x *ListSpecificationsRequest) Reset() {
 	*x = ListSpecificationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3779,7 +3969,7 @@ func (x *ListSpecificationsRequest) String() string {
 func (*ListSpecificationsRequest) ProtoMessage() {}
 
 func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[33]
+	mi := &file_spex_v1_spex_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3792,7 +3982,7 @@ func (x *ListSpecificationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsRequest.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{33}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListSpecificationsRequest) GetNamespace() string {
@@ -3847,7 +4037,7 @@ type SpecificationInfo struct {
 
 func (x *SpecificationInfo) Reset() {
 	*x = SpecificationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3859,7 +4049,7 @@ func (x *SpecificationInfo) String() string {
 func (*SpecificationInfo) ProtoMessage() {}
 
 func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[34]
+	mi := &file_spex_v1_spex_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3872,7 +4062,7 @@ func (x *SpecificationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationInfo.ProtoReflect.Descriptor instead.
 func (*SpecificationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{34}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SpecificationInfo) GetName() string {
@@ -3939,7 +4129,7 @@ type ListSpecificationsResponse struct {
 
 func (x *ListSpecificationsResponse) Reset() {
 	*x = ListSpecificationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3951,7 +4141,7 @@ func (x *ListSpecificationsResponse) String() string {
 func (*ListSpecificationsResponse) ProtoMessage() {}
 
 func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[35]
+	mi := &file_spex_v1_spex_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3964,7 +4154,7 @@ func (x *ListSpecificationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpecificationsResponse.ProtoReflect.Descriptor instead.
 func (*ListSpecificationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{35}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListSpecificationsResponse) GetSpecifications() []*SpecificationInfo {
@@ -4012,7 +4202,7 @@ type DeleteSpecificationRequest struct {
 
 func (x *DeleteSpecificationRequest) Reset() {
 	*x = DeleteSpecificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4024,7 +4214,7 @@ func (x *DeleteSpecificationRequest) String() string {
 func (*DeleteSpecificationRequest) ProtoMessage() {}
 
 func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[36]
+	mi := &file_spex_v1_spex_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4037,7 +4227,7 @@ func (x *DeleteSpecificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{36}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteSpecificationRequest) GetNamespace() string {
@@ -4063,7 +4253,7 @@ type DeleteSpecificationResponse struct {
 
 func (x *DeleteSpecificationResponse) Reset() {
 	*x = DeleteSpecificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4075,7 +4265,7 @@ func (x *DeleteSpecificationResponse) String() string {
 func (*DeleteSpecificationResponse) ProtoMessage() {}
 
 func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[37]
+	mi := &file_spex_v1_spex_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4088,7 +4278,7 @@ func (x *DeleteSpecificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecificationResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSpecificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{37}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteSpecificationResponse) GetCatalogIndex() uint64 {
@@ -4107,7 +4297,7 @@ type ListModelsRequest struct {
 
 func (x *ListModelsRequest) Reset() {
 	*x = ListModelsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4119,7 +4309,7 @@ func (x *ListModelsRequest) String() string {
 func (*ListModelsRequest) ProtoMessage() {}
 
 func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[38]
+	mi := &file_spex_v1_spex_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4132,7 +4322,7 @@ func (x *ListModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsRequest.ProtoReflect.Descriptor instead.
 func (*ListModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{38}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListModelsRequest) GetNamespace() string {
@@ -4164,7 +4354,7 @@ type ModelInfo struct {
 
 func (x *ModelInfo) Reset() {
 	*x = ModelInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4176,7 +4366,7 @@ func (x *ModelInfo) String() string {
 func (*ModelInfo) ProtoMessage() {}
 
 func (x *ModelInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[39]
+	mi := &file_spex_v1_spex_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4189,7 +4379,7 @@ func (x *ModelInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelInfo.ProtoReflect.Descriptor instead.
 func (*ModelInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{39}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ModelInfo) GetSpec() string {
@@ -4273,7 +4463,7 @@ type ListModelsResponse struct {
 
 func (x *ListModelsResponse) Reset() {
 	*x = ListModelsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4285,7 +4475,7 @@ func (x *ListModelsResponse) String() string {
 func (*ListModelsResponse) ProtoMessage() {}
 
 func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[40]
+	mi := &file_spex_v1_spex_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4298,7 +4488,7 @@ func (x *ListModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelsResponse.ProtoReflect.Descriptor instead.
 func (*ListModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{40}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListModelsResponse) GetModels() []*ModelInfo {
@@ -4329,7 +4519,7 @@ type GetModelRequest struct {
 
 func (x *GetModelRequest) Reset() {
 	*x = GetModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4341,7 +4531,7 @@ func (x *GetModelRequest) String() string {
 func (*GetModelRequest) ProtoMessage() {}
 
 func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[41]
+	mi := &file_spex_v1_spex_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4354,7 +4544,7 @@ func (x *GetModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelRequest.ProtoReflect.Descriptor instead.
 func (*GetModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{41}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetModelRequest) GetNamespace() string {
@@ -4407,7 +4597,7 @@ type GetModelResponse struct {
 
 func (x *GetModelResponse) Reset() {
 	*x = GetModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4419,7 +4609,7 @@ func (x *GetModelResponse) String() string {
 func (*GetModelResponse) ProtoMessage() {}
 
 func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[42]
+	mi := &file_spex_v1_spex_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4432,7 +4622,7 @@ func (x *GetModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetModelResponse.ProtoReflect.Descriptor instead.
 func (*GetModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{42}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetModelResponse) GetInfo() *ModelInfo {
@@ -4497,7 +4687,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4509,7 +4699,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[43]
+	mi := &file_spex_v1_spex_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4522,7 +4712,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{43}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Activity) GetCount() uint64 {
@@ -4578,7 +4768,7 @@ type Frequency struct {
 
 func (x *Frequency) Reset() {
 	*x = Frequency{}
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4780,7 @@ func (x *Frequency) String() string {
 func (*Frequency) ProtoMessage() {}
 
 func (x *Frequency) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[44]
+	mi := &file_spex_v1_spex_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4793,7 @@ func (x *Frequency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frequency.ProtoReflect.Descriptor instead.
 func (*Frequency) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{44}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Frequency) GetTime() *timestamppb.Timestamp {
@@ -4633,7 +4823,7 @@ type Coverage struct {
 
 func (x *Coverage) Reset() {
 	*x = Coverage{}
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4645,7 +4835,7 @@ func (x *Coverage) String() string {
 func (*Coverage) ProtoMessage() {}
 
 func (x *Coverage) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[45]
+	mi := &file_spex_v1_spex_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4658,7 +4848,7 @@ func (x *Coverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coverage.ProtoReflect.Descriptor instead.
 func (*Coverage) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{45}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Coverage) GetSeen() uint32 {
@@ -4699,7 +4889,7 @@ type ImportModelRequest struct {
 
 func (x *ImportModelRequest) Reset() {
 	*x = ImportModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4711,7 +4901,7 @@ func (x *ImportModelRequest) String() string {
 func (*ImportModelRequest) ProtoMessage() {}
 
 func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[46]
+	mi := &file_spex_v1_spex_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4724,7 +4914,7 @@ func (x *ImportModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelRequest.ProtoReflect.Descriptor instead.
 func (*ImportModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{46}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ImportModelRequest) GetNamespace() string {
@@ -4783,7 +4973,7 @@ type Forbidden struct {
 
 func (x *Forbidden) Reset() {
 	*x = Forbidden{}
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4795,7 +4985,7 @@ func (x *Forbidden) String() string {
 func (*Forbidden) ProtoMessage() {}
 
 func (x *Forbidden) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[47]
+	mi := &file_spex_v1_spex_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4808,7 +4998,7 @@ func (x *Forbidden) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forbidden.ProtoReflect.Descriptor instead.
 func (*Forbidden) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{47}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Forbidden) GetAction() Forbidden_Action {
@@ -4848,7 +5038,7 @@ type ImportModelResponse struct {
 
 func (x *ImportModelResponse) Reset() {
 	*x = ImportModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4860,7 +5050,7 @@ func (x *ImportModelResponse) String() string {
 func (*ImportModelResponse) ProtoMessage() {}
 
 func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[48]
+	mi := &file_spex_v1_spex_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4873,7 +5063,7 @@ func (x *ImportModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModelResponse.ProtoReflect.Descriptor instead.
 func (*ImportModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{48}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ImportModelResponse) GetModel() *ModelInfo {
@@ -4922,7 +5112,7 @@ type SealModelRequest struct {
 
 func (x *SealModelRequest) Reset() {
 	*x = SealModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4934,7 +5124,7 @@ func (x *SealModelRequest) String() string {
 func (*SealModelRequest) ProtoMessage() {}
 
 func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[49]
+	mi := &file_spex_v1_spex_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4947,7 +5137,7 @@ func (x *SealModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelRequest.ProtoReflect.Descriptor instead.
 func (*SealModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{49}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SealModelRequest) GetNamespace() string {
@@ -4986,7 +5176,7 @@ type SealModelResponse struct {
 
 func (x *SealModelResponse) Reset() {
 	*x = SealModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4998,7 +5188,7 @@ func (x *SealModelResponse) String() string {
 func (*SealModelResponse) ProtoMessage() {}
 
 func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[50]
+	mi := &file_spex_v1_spex_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5011,7 +5201,7 @@ func (x *SealModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealModelResponse.ProtoReflect.Descriptor instead.
 func (*SealModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{50}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SealModelResponse) GetModel() *ModelInfo {
@@ -5052,7 +5242,7 @@ type LearnModelRequest struct {
 
 func (x *LearnModelRequest) Reset() {
 	*x = LearnModelRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5064,7 +5254,7 @@ func (x *LearnModelRequest) String() string {
 func (*LearnModelRequest) ProtoMessage() {}
 
 func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[51]
+	mi := &file_spex_v1_spex_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5077,7 +5267,7 @@ func (x *LearnModelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelRequest.ProtoReflect.Descriptor instead.
 func (*LearnModelRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{51}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LearnModelRequest) GetNamespace() string {
@@ -5104,7 +5294,7 @@ type LearnModelResponse struct {
 
 func (x *LearnModelResponse) Reset() {
 	*x = LearnModelResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5116,7 +5306,7 @@ func (x *LearnModelResponse) String() string {
 func (*LearnModelResponse) ProtoMessage() {}
 
 func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[52]
+	mi := &file_spex_v1_spex_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5129,7 +5319,7 @@ func (x *LearnModelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LearnModelResponse.ProtoReflect.Descriptor instead.
 func (*LearnModelResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{52}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LearnModelResponse) GetModel() *ModelInfo {
@@ -5163,14 +5353,16 @@ type ListDeviationsRequest struct {
 	Order      DeviationOrder `protobuf:"varint,213,opt,name=order,proto3,enum=spex.v1.DeviationOrder" json:"order,omitempty"`
 	// Also return this many of the newest occurrences of each deviation, up to 1,000, and
 	// its activity. It needs a specification.
-	Occurrences   uint32 `protobuf:"varint,214,opt,name=occurrences,proto3" json:"occurrences,omitempty"`
+	Occurrences uint32 `protobuf:"varint,214,opt,name=occurrences,proto3" json:"occurrences,omitempty"`
+	// Only the rule with this name, and no deviations.
+	Rule          string `protobuf:"bytes,500,opt,name=rule,proto3" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListDeviationsRequest) Reset() {
 	*x = ListDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5182,7 +5374,7 @@ func (x *ListDeviationsRequest) String() string {
 func (*ListDeviationsRequest) ProtoMessage() {}
 
 func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[53]
+	mi := &file_spex_v1_spex_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5195,7 +5387,7 @@ func (x *ListDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{53}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListDeviationsRequest) GetNamespace() string {
@@ -5261,6 +5453,13 @@ func (x *ListDeviationsRequest) GetOccurrences() uint32 {
 	return 0
 }
 
+func (x *ListDeviationsRequest) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
 // Occurrence is a step that deviated.
 type Occurrence struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5274,7 +5473,7 @@ type Occurrence struct {
 
 func (x *Occurrence) Reset() {
 	*x = Occurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5286,7 +5485,7 @@ func (x *Occurrence) String() string {
 func (*Occurrence) ProtoMessage() {}
 
 func (x *Occurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[54]
+	mi := &file_spex_v1_spex_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5299,7 +5498,7 @@ func (x *Occurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Occurrence.ProtoReflect.Descriptor instead.
 func (*Occurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{54}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Occurrence) GetInstance() string {
@@ -5381,7 +5580,7 @@ type DeviationInfo struct {
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5393,7 +5592,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[55]
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5406,7 +5605,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{55}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -5591,7 +5790,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5603,7 +5802,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5616,7 +5815,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -5672,7 +5871,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5684,7 +5883,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5697,7 +5896,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -5777,7 +5976,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5789,7 +5988,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5802,7 +6001,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -5853,7 +6052,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5865,7 +6064,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5878,7 +6077,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -5962,7 +6161,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5974,7 +6173,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5987,7 +6186,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -6044,7 +6243,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6056,7 +6255,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6069,7 +6268,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -6107,7 +6306,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6119,7 +6318,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6132,7 +6331,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -6190,7 +6389,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6202,7 +6401,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6215,7 +6414,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -6315,7 +6514,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6327,7 +6526,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6340,7 +6539,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -6382,7 +6581,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6394,7 +6593,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6407,7 +6606,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -6471,7 +6670,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6483,7 +6682,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6496,7 +6695,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GraphState) GetName() string {
@@ -6570,7 +6769,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6582,7 +6781,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6595,7 +6794,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -6666,7 +6865,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6678,7 +6877,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6691,7 +6890,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -6734,7 +6933,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6746,7 +6945,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6759,7 +6958,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -6834,14 +7033,17 @@ type ListDeviationsResponse struct {
 	// The versions with more kinds of deviations than a shard lists. If there are any, truncated is set.
 	Overflow []*DeviationOverflow `protobuf:"bytes,230,rep,name=overflow,proto3" json:"overflow,omitempty"`
 	// Set if the overflow is the only reason for truncated: the response has every listed deviation.
-	OnlyOverflow  bool `protobuf:"varint,231,opt,name=only_overflow,json=onlyOverflow,proto3" json:"only_overflow,omitempty"`
+	OnlyOverflow bool `protobuf:"varint,231,opt,name=only_overflow,json=onlyOverflow,proto3" json:"only_overflow,omitempty"`
+	// The rules of the versions that instances have used, also those without findings, by specification, version and name. Empty
+	// if the request names a transition.
+	Rules         []*RuleInfo `protobuf:"bytes,500,rep,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6853,7 +7055,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6866,7 +7068,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -6904,6 +7106,153 @@ func (x *ListDeviationsResponse) GetOnlyOverflow() bool {
 	return false
 }
 
+func (x *ListDeviationsResponse) GetRules() []*RuleInfo {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+// RuleInfo is a rule with what it found.
+type RuleInfo struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Spec        string                 `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	SpecVersion uint64                 `protobuf:"varint,2,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	Rule        *v1.Rule               `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
+	Counts      *v1.RuleCounts         `protobuf:"bytes,4,opt,name=counts,proto3" json:"counts,omitempty"`
+	// The newest findings that the reports still have and that were not withdrawn, the newest first. Of violations and of unchecked
+	// steps there are as many each as the request asks occurrences, and at least one.
+	Occurrences   []*RuleOccurrence `protobuf:"bytes,5,rep,name=occurrences,proto3" json:"occurrences,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RuleInfo) Reset() {
+	*x = RuleInfo{}
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RuleInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RuleInfo) ProtoMessage() {}
+
+func (x *RuleInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
+func (*RuleInfo) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *RuleInfo) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *RuleInfo) GetSpecVersion() uint64 {
+	if x != nil {
+		return x.SpecVersion
+	}
+	return 0
+}
+
+func (x *RuleInfo) GetRule() *v1.Rule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+func (x *RuleInfo) GetCounts() *v1.RuleCounts {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
+func (x *RuleInfo) GetOccurrences() []*RuleOccurrence {
+	if x != nil {
+		return x.Occurrences
+	}
+	return nil
+}
+
+// RuleOccurrence is a finding with its instance.
+type RuleOccurrence struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Instance      string                 `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	Time          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
+	Finding       *v1.Finding            `protobuf:"bytes,3,opt,name=finding,proto3" json:"finding,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RuleOccurrence) Reset() {
+	*x = RuleOccurrence{}
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RuleOccurrence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RuleOccurrence) ProtoMessage() {}
+
+func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
+func (*RuleOccurrence) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *RuleOccurrence) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *RuleOccurrence) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *RuleOccurrence) GetFinding() *v1.Finding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
+}
+
 // DeviationOverflow counts the deviating steps of a version that are in no listed deviation.
 type DeviationOverflow struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -6920,7 +7269,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6932,7 +7281,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6945,7 +7294,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -7000,7 +7349,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7012,7 +7361,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7025,7 +7374,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -7069,7 +7418,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7081,7 +7430,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7094,7 +7443,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -7237,7 +7586,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7249,7 +7598,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7262,7 +7611,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -7355,7 +7704,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7367,7 +7716,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7380,7 +7729,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -7467,7 +7816,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7479,7 +7828,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7492,7 +7841,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -7573,7 +7922,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7585,7 +7934,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7598,7 +7947,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 type GetVersionResponse struct {
@@ -7616,7 +7965,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7628,7 +7977,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7641,7 +7990,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -7699,7 +8048,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7711,7 +8060,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7724,7 +8073,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -7763,7 +8112,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7775,7 +8124,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7788,7 +8137,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 type GetSettingsResponse struct {
@@ -7802,7 +8151,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7814,7 +8163,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7827,7 +8176,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -7858,7 +8207,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7870,7 +8219,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7883,7 +8232,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -7927,7 +8276,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7939,7 +8288,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7952,7 +8301,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -7996,7 +8345,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8008,7 +8357,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8021,7 +8370,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -8087,7 +8436,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8099,7 +8448,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8112,7 +8461,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -8151,7 +8500,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8163,7 +8512,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8176,7 +8525,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 type GetPlanResponse struct {
@@ -8201,7 +8550,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8213,7 +8562,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8226,7 +8575,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -8289,7 +8638,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8301,7 +8650,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8314,7 +8663,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -8344,7 +8693,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8356,7 +8705,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8369,7 +8718,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -8413,7 +8762,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8425,7 +8774,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8438,7 +8787,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -8473,7 +8822,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8485,7 +8834,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8498,7 +8847,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -8527,7 +8876,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8539,7 +8888,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8552,7 +8901,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -8580,7 +8929,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8592,7 +8941,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8605,7 +8954,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -8630,7 +8979,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8642,7 +8991,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8655,7 +9004,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 type FinishUpgradeResponse struct {
@@ -8669,7 +9018,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8681,7 +9030,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8694,7 +9043,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -8721,7 +9070,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8733,7 +9082,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8746,7 +9095,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -8765,7 +9114,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8777,7 +9126,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8790,7 +9139,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -8815,7 +9164,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8827,7 +9176,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8840,7 +9189,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -8880,7 +9229,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1b\n" +
 	"\tage_nanos\x18\x03 \x01(\x03R\bageNanos\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\x9a\x03\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xbc\x03\n" +
 	"\x13InitInstanceRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
@@ -8892,7 +9241,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"request_id\x18\a \x01(\tR\trequestId\x129\n" +
 	"\n" +
 	"event_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12*\n" +
-	"\x11min_catalog_index\x18\t \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
+	"\x11min_catalog_index\x18\t \x01(\x04R\x0fminCatalogIndex\x12 \n" +
+	"\vevent_clock\x18\xf4\x03 \x01(\bR\n" +
+	"eventClock\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd0\x02\n" +
@@ -8908,7 +9259,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11min_catalog_index\x18\b \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaa\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x03\n" +
 	"\x11TransitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -8920,7 +9271,13 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\n" +
 	"event_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12 \n" +
 	"\vincarnation\x18\b \x01(\x04R\vincarnation\x12\x15\n" +
-	"\x05after\x18\xb4\x01 \x03(\tR\x05after\"\x96\x02\n" +
+	"\x05after\x18\xb4\x01 \x03(\tR\x05after\x129\n" +
+	"\x04data\x18\xf4\x03 \x03(\v2$.spex.v1.TransitionRequest.DataEntryR\x04data\x12<\n" +
+	"\vquiet_until\x18\xf5\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"quietUntil\x1a7\n" +
+	"\tDataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x81\x03\n" +
 	"\bHeldStep\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x16\n" +
@@ -8930,7 +9287,11 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x129\n" +
 	"\n" +
 	"event_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x120\n" +
-	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xd5\x02\n" +
+	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x120\n" +
+	"\x04data\x18\xf4\x03 \x03(\v2\x1b.spex.v1.HeldStep.DataEntryR\x04data\x1a7\n" +
+	"\tDataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd5\x02\n" +
 	"\bLostStep\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x16\n" +
@@ -8941,7 +9302,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"event_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x127\n" +
 	"\tlost_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blostTime\x121\n" +
 	"\x06reason\x18\a \x01(\x0e2\x19.spex.types.v1.LossReasonR\x06reason\x12 \n" +
-	"\vexplanation\x18\b \x01(\tR\vexplanation\"\x9c\a\n" +
+	"\vexplanation\x18\b \x01(\tR\vexplanation\"\x9f\b\n" +
 	"\fStepResponse\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -8970,7 +9331,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04held\x18\xb4\x01 \x01(\v2\x11.spex.v1.HeldStepR\x04held\x12!\n" +
 	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12!\n" +
 	"\vexplanation\x18\xe7\x01 \x01(\tR\vexplanation\x12.\n" +
-	"\x06origin\x18\xe8\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x1a7\n" +
+	"\x06origin\x18\xe8\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12\"\n" +
+	"\fbroken_rules\x18\xf4\x03 \x03(\tR\vbrokenRules\x12(\n" +
+	"\x0funchecked_rules\x18\xf5\x03 \x03(\tR\x0euncheckedRules\x123\n" +
+	"\bfindings\x18\xf6\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
@@ -9016,7 +9380,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xdd\x06\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\x84\b\n" +
 	"\bInstance\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -9043,10 +9407,20 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"held_since\x18\xb5\x01 \x01(\v2\x1a.google.protobuf.TimestampR\theldSince\x12\x1c\n" +
 	"\twaits_for\x18\xb6\x01 \x03(\tR\bwaitsFor\x12!\n" +
 	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12\x13\n" +
-	"\x04lost\x18\xe7\x01 \x01(\rR\x04lost\x1a7\n" +
+	"\x04lost\x18\xe7\x01 \x01(\rR\x04lost\x12\"\n" +
+	"\fbroken_rules\x18\xf4\x03 \x03(\tR\vbrokenRules\x12$\n" +
+	"\roverdue_rules\x18\xf5\x03 \x03(\tR\foverdueRules\x12(\n" +
+	"\x0funchecked_rules\x18\xf6\x03 \x03(\tR\x0euncheckedRules\x121\n" +
+	"\bexpected\x18\xf7\x03 \x03(\v2\x14.spex.v1.ExpectationR\bexpected\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaa\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x01\n" +
+	"\vExpectation\x12\x12\n" +
+	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x10\n" +
+	"\x03key\x18\x02 \x03(\tR\x03key\x12\x10\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\x126\n" +
+	"\bdeadline\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x18\n" +
+	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\xc6\x05\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -9063,7 +9437,12 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12!\n" +
 	"\vexplanation\x18\xe7\x01 \x01(\tR\vexplanation\x12.\n" +
 	"\x06origin\x18\xe8\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12\x1c\n" +
-	"\ttimed_out\x18\xe9\x01 \x01(\bR\btimedOut\"\xbb\x01\n" +
+	"\ttimed_out\x18\xe9\x01 \x01(\bR\btimedOut\x12,\n" +
+	"\x04data\x18\xf4\x03 \x03(\v2\x17.spex.v1.Step.DataEntryR\x04data\x123\n" +
+	"\bfindings\x18\xf5\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x1a7\n" +
+	"\tDataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x01\n" +
 	"\x13GetInstanceResponse\x12-\n" +
 	"\binstance\x18\x01 \x01(\v2\x11.spex.v1.InstanceR\binstance\x12%\n" +
 	"\x04read\x18\x02 \x01(\v2\x11.spex.v1.ReadInfoR\x04read\x12&\n" +
@@ -9289,7 +9668,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\"c\n" +
 	"\x12LearnModelResponse\x12(\n" +
 	"\x05model\x18\x01 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12#\n" +
-	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\xeb\x02\n" +
+	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\x80\x03\n" +
 	"\x15ListDeviationsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x126\n" +
@@ -9303,7 +9682,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"unreviewed\x18\xd4\x01 \x01(\bR\n" +
 	"unreviewed\x12.\n" +
 	"\x05order\x18\xd5\x01 \x01(\x0e2\x17.spex.v1.DeviationOrderR\x05order\x12!\n" +
-	"\voccurrences\x18\xd6\x01 \x01(\rR\voccurrences\"\xa6\x01\n" +
+	"\voccurrences\x18\xd6\x01 \x01(\rR\voccurrences\x12\x13\n" +
+	"\x04rule\x18\xf4\x03 \x01(\tR\x04rule\"\xa6\x01\n" +
 	"\n" +
 	"Occurrence\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12\x10\n" +
@@ -9450,7 +9830,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05lines\x18\x06 \x03(\v2\x12.spex.v1.GraphLineR\x05lines\x12\x14\n" +
 	"\x05total\x18\a \x01(\rR\x05total\x12\x14\n" +
 	"\x05shown\x18\b \x01(\rR\x05shown\x12\x14\n" +
-	"\x05share\x18\t \x01(\x01R\x05share\"\x80\x02\n" +
+	"\x05share\x18\t \x01(\x01R\x05share\"\xaa\x02\n" +
 	"\x16ListDeviationsResponse\x126\n" +
 	"\n" +
 	"deviations\x18\x01 \x03(\v2\x16.spex.v1.DeviationInfoR\n" +
@@ -9458,7 +9838,18 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bfailures\x18\x02 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12\x1c\n" +
 	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x127\n" +
 	"\boverflow\x18\xe6\x01 \x03(\v2\x1a.spex.v1.DeviationOverflowR\boverflow\x12$\n" +
-	"\ronly_overflow\x18\xe7\x01 \x01(\bR\fonlyOverflow\"\xf4\x01\n" +
+	"\ronly_overflow\x18\xe7\x01 \x01(\bR\fonlyOverflow\x12(\n" +
+	"\x05rules\x18\xf4\x03 \x03(\v2\x11.spex.v1.RuleInfoR\x05rules\"\xd8\x01\n" +
+	"\bRuleInfo\x12\x12\n" +
+	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
+	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12'\n" +
+	"\x04rule\x18\x03 \x01(\v2\x13.spex.types.v1.RuleR\x04rule\x121\n" +
+	"\x06counts\x18\x04 \x01(\v2\x19.spex.types.v1.RuleCountsR\x06counts\x129\n" +
+	"\voccurrences\x18\x05 \x03(\v2\x17.spex.v1.RuleOccurrenceR\voccurrences\"\x8e\x01\n" +
+	"\x0eRuleOccurrence\x12\x1a\n" +
+	"\binstance\x18\x01 \x01(\tR\binstance\x12.\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x120\n" +
+	"\afinding\x18\x03 \x01(\v2\x16.spex.types.v1.FindingR\afinding\"\xf4\x01\n" +
 	"\x11DeviationOverflow\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12\x14\n" +
@@ -9723,7 +10114,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -9753,350 +10144,373 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*SlotRange)(nil),                    // 25: spex.v1.SlotRange
 	(*GetInstanceRequest)(nil),           // 26: spex.v1.GetInstanceRequest
 	(*Instance)(nil),                     // 27: spex.v1.Instance
-	(*Step)(nil),                         // 28: spex.v1.Step
-	(*GetInstanceResponse)(nil),          // 29: spex.v1.GetInstanceResponse
-	(*GetHistoryRequest)(nil),            // 30: spex.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),           // 31: spex.v1.GetHistoryResponse
-	(*ListInstancesRequest)(nil),         // 32: spex.v1.ListInstancesRequest
-	(*ShardFailure)(nil),                 // 33: spex.v1.ShardFailure
-	(*ListInstancesResponse)(nil),        // 34: spex.v1.ListInstancesResponse
-	(*DeleteInstanceRequest)(nil),        // 35: spex.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 36: spex.v1.DeleteInstanceResponse
-	(*DeleteMatchingRequest)(nil),        // 37: spex.v1.DeleteMatchingRequest
-	(*DeleteMatchingResponse)(nil),       // 38: spex.v1.DeleteMatchingResponse
-	(*ApplySpecificationRequest)(nil),    // 39: spex.v1.ApplySpecificationRequest
-	(*ApplySpecificationResponse)(nil),   // 40: spex.v1.ApplySpecificationResponse
-	(*GetSpecificationRequest)(nil),      // 41: spex.v1.GetSpecificationRequest
-	(*GetSpecificationResponse)(nil),     // 42: spex.v1.GetSpecificationResponse
-	(*ListSpecificationsRequest)(nil),    // 43: spex.v1.ListSpecificationsRequest
-	(*SpecificationInfo)(nil),            // 44: spex.v1.SpecificationInfo
-	(*ListSpecificationsResponse)(nil),   // 45: spex.v1.ListSpecificationsResponse
-	(*DeleteSpecificationRequest)(nil),   // 46: spex.v1.DeleteSpecificationRequest
-	(*DeleteSpecificationResponse)(nil),  // 47: spex.v1.DeleteSpecificationResponse
-	(*ListModelsRequest)(nil),            // 48: spex.v1.ListModelsRequest
-	(*ModelInfo)(nil),                    // 49: spex.v1.ModelInfo
-	(*ListModelsResponse)(nil),           // 50: spex.v1.ListModelsResponse
-	(*GetModelRequest)(nil),              // 51: spex.v1.GetModelRequest
-	(*GetModelResponse)(nil),             // 52: spex.v1.GetModelResponse
-	(*Activity)(nil),                     // 53: spex.v1.Activity
-	(*Frequency)(nil),                    // 54: spex.v1.Frequency
-	(*Coverage)(nil),                     // 55: spex.v1.Coverage
-	(*ImportModelRequest)(nil),           // 56: spex.v1.ImportModelRequest
-	(*Forbidden)(nil),                    // 57: spex.v1.Forbidden
-	(*ImportModelResponse)(nil),          // 58: spex.v1.ImportModelResponse
-	(*SealModelRequest)(nil),             // 59: spex.v1.SealModelRequest
-	(*SealModelResponse)(nil),            // 60: spex.v1.SealModelResponse
-	(*LearnModelRequest)(nil),            // 61: spex.v1.LearnModelRequest
-	(*LearnModelResponse)(nil),           // 62: spex.v1.LearnModelResponse
-	(*ListDeviationsRequest)(nil),        // 63: spex.v1.ListDeviationsRequest
-	(*Occurrence)(nil),                   // 64: spex.v1.Occurrence
-	(*DeviationInfo)(nil),                // 65: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 66: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 67: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 68: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 69: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 70: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 71: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 72: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 73: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 74: spex.v1.ListModelHistoryResponse
-	(*GetGraphRequest)(nil),              // 75: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 76: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 77: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 78: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 79: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 80: spex.v1.ListDeviationsResponse
-	(*DeviationOverflow)(nil),            // 81: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 82: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 83: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 84: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 85: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 86: spex.v1.GetStatusResponse
-	(*GetVersionRequest)(nil),            // 87: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 88: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 89: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 90: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 91: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 92: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 93: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 94: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 95: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 96: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 97: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 98: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 99: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 100: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 101: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 102: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 103: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 104: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 105: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 106: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 107: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 108: spex.v1.NotificationTest
-	nil,                                  // 109: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 110: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 111: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 112: spex.v1.Instance.MetaEntry
-	(*timestamppb.Timestamp)(nil),        // 113: google.protobuf.Timestamp
-	(v1.LossReason)(0),                   // 114: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 115: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 116: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 117: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 118: spex.types.v1.Origin
-	(*v1.ErrorDetail)(nil),               // 119: spex.types.v1.ErrorDetail
-	(v1.ModelMode)(0),                    // 120: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 121: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 122: spex.types.v1.Transition
-	(*v1.JointJudgement)(nil),            // 123: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 124: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 125: spex.types.v1.ModelEventKind
-	(*durationpb.Duration)(nil),          // 126: google.protobuf.Duration
-	(*v1.Space)(nil),                     // 127: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 128: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 129: spex.types.v1.Notifications
+	(*Expectation)(nil),                  // 28: spex.v1.Expectation
+	(*Step)(nil),                         // 29: spex.v1.Step
+	(*GetInstanceResponse)(nil),          // 30: spex.v1.GetInstanceResponse
+	(*GetHistoryRequest)(nil),            // 31: spex.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),           // 32: spex.v1.GetHistoryResponse
+	(*ListInstancesRequest)(nil),         // 33: spex.v1.ListInstancesRequest
+	(*ShardFailure)(nil),                 // 34: spex.v1.ShardFailure
+	(*ListInstancesResponse)(nil),        // 35: spex.v1.ListInstancesResponse
+	(*DeleteInstanceRequest)(nil),        // 36: spex.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 37: spex.v1.DeleteInstanceResponse
+	(*DeleteMatchingRequest)(nil),        // 38: spex.v1.DeleteMatchingRequest
+	(*DeleteMatchingResponse)(nil),       // 39: spex.v1.DeleteMatchingResponse
+	(*ApplySpecificationRequest)(nil),    // 40: spex.v1.ApplySpecificationRequest
+	(*ApplySpecificationResponse)(nil),   // 41: spex.v1.ApplySpecificationResponse
+	(*GetSpecificationRequest)(nil),      // 42: spex.v1.GetSpecificationRequest
+	(*GetSpecificationResponse)(nil),     // 43: spex.v1.GetSpecificationResponse
+	(*ListSpecificationsRequest)(nil),    // 44: spex.v1.ListSpecificationsRequest
+	(*SpecificationInfo)(nil),            // 45: spex.v1.SpecificationInfo
+	(*ListSpecificationsResponse)(nil),   // 46: spex.v1.ListSpecificationsResponse
+	(*DeleteSpecificationRequest)(nil),   // 47: spex.v1.DeleteSpecificationRequest
+	(*DeleteSpecificationResponse)(nil),  // 48: spex.v1.DeleteSpecificationResponse
+	(*ListModelsRequest)(nil),            // 49: spex.v1.ListModelsRequest
+	(*ModelInfo)(nil),                    // 50: spex.v1.ModelInfo
+	(*ListModelsResponse)(nil),           // 51: spex.v1.ListModelsResponse
+	(*GetModelRequest)(nil),              // 52: spex.v1.GetModelRequest
+	(*GetModelResponse)(nil),             // 53: spex.v1.GetModelResponse
+	(*Activity)(nil),                     // 54: spex.v1.Activity
+	(*Frequency)(nil),                    // 55: spex.v1.Frequency
+	(*Coverage)(nil),                     // 56: spex.v1.Coverage
+	(*ImportModelRequest)(nil),           // 57: spex.v1.ImportModelRequest
+	(*Forbidden)(nil),                    // 58: spex.v1.Forbidden
+	(*ImportModelResponse)(nil),          // 59: spex.v1.ImportModelResponse
+	(*SealModelRequest)(nil),             // 60: spex.v1.SealModelRequest
+	(*SealModelResponse)(nil),            // 61: spex.v1.SealModelResponse
+	(*LearnModelRequest)(nil),            // 62: spex.v1.LearnModelRequest
+	(*LearnModelResponse)(nil),           // 63: spex.v1.LearnModelResponse
+	(*ListDeviationsRequest)(nil),        // 64: spex.v1.ListDeviationsRequest
+	(*Occurrence)(nil),                   // 65: spex.v1.Occurrence
+	(*DeviationInfo)(nil),                // 66: spex.v1.DeviationInfo
+	(*Rejection)(nil),                    // 67: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 68: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 69: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 70: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 71: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 72: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 73: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 74: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 75: spex.v1.ListModelHistoryResponse
+	(*GetGraphRequest)(nil),              // 76: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 77: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 78: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 79: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 80: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 81: spex.v1.ListDeviationsResponse
+	(*RuleInfo)(nil),                     // 82: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 83: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 84: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 85: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 86: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 87: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 88: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 89: spex.v1.GetStatusResponse
+	(*GetVersionRequest)(nil),            // 90: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 91: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 92: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 93: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 94: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 95: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 96: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 97: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 98: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 99: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 100: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 101: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 102: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 103: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 104: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 105: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 106: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 107: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 108: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 109: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 110: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 111: spex.v1.NotificationTest
+	nil,                                  // 112: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 113: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 114: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 115: spex.v1.HeldStep.DataEntry
+	nil,                                  // 116: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 117: spex.v1.Instance.MetaEntry
+	nil,                                  // 118: spex.v1.Step.DataEntry
+	(*timestamppb.Timestamp)(nil),        // 119: google.protobuf.Timestamp
+	(v1.LossReason)(0),                   // 120: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 121: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 122: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 123: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 124: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 125: spex.types.v1.Finding
+	(*v1.ErrorDetail)(nil),               // 126: spex.types.v1.ErrorDetail
+	(v1.ModelMode)(0),                    // 127: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 128: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 129: spex.types.v1.Transition
+	(*v1.JointJudgement)(nil),            // 130: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 131: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 132: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 133: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 134: spex.types.v1.RuleCounts
+	(*durationpb.Duration)(nil),          // 135: google.protobuf.Duration
+	(*v1.Space)(nil),                     // 136: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 137: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 138: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	109, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	113, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	110, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	113, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	113, // 4: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	113, // 5: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	113, // 6: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	113, // 7: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	113, // 8: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	113, // 9: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	114, // 10: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	115, // 11: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	116, // 12: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	117, // 13: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	111, // 14: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	28,  // 15: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
-	14,  // 16: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	118, // 17: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	13,  // 18: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
-	16,  // 19: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	119, // 20: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	18,  // 21: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	21,  // 22: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 23: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 24: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	17,  // 25: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	35,  // 26: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	23,  // 27: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	24,  // 28: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 29: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	119, // 30: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	19,  // 31: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	36,  // 32: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	25,  // 33: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 34: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	112, // 35: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	113, // 36: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	113, // 37: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	113, // 38: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	117, // 39: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	113, // 40: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	113, // 41: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	113, // 42: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	113, // 43: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	115, // 44: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	116, // 45: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	117, // 46: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	118, // 47: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	27,  // 48: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 49: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 50: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 51: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 52: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	27,  // 53: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	28,  // 54: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 55: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 56: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 57: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 58: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 59: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	119, // 60: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	27,  // 61: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	33,  // 62: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 63: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	33,  // 64: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	120, // 65: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	121, // 66: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	122, // 67: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	122, // 68: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	122, // 69: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	122, // 70: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 71: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	113, // 72: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	49,  // 73: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	44,  // 74: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	120, // 75: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	49,  // 76: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	33,  // 77: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	49,  // 78: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	122, // 79: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	53,  // 80: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	55,  // 81: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	33,  // 82: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	113, // 83: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	113, // 84: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	54,  // 85: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	54,  // 86: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	113, // 87: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	122, // 88: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	122, // 89: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 90: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	57,  // 91: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 92: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	49,  // 93: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	122, // 94: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	57,  // 95: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	49,  // 96: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	122, // 97: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	49,  // 98: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 99: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	122, // 100: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 101: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	113, // 102: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	113, // 103: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	122, // 104: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	115, // 105: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	113, // 106: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	113, // 107: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	123, // 108: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	66,  // 109: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	117, // 110: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	64,  // 111: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	53,  // 112: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	113, // 113: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	113, // 114: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	124, // 115: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	113, // 116: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	113, // 117: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	122, // 118: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	113, // 119: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	49,  // 120: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	68,  // 121: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	68,  // 122: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	122, // 123: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	49,  // 124: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	125, // 125: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	113, // 126: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	113, // 127: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	113, // 128: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	122, // 129: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	49,  // 130: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	73,  // 131: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 132: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	122, // 133: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 134: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	78,  // 135: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	76,  // 136: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	77,  // 137: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	65,  // 138: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	33,  // 139: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	81,  // 140: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	113, // 141: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	126, // 142: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	127, // 143: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	128, // 144: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 145: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	129, // 146: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	84,  // 147: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	83,  // 148: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	85,  // 149: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	85,  // 150: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	126, // 151: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	89,  // 152: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	89,  // 153: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	126, // 154: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	89,  // 155: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 156: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	126, // 157: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	94,  // 158: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	94,  // 159: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	94,  // 160: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	95,  // 161: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	7,   // 162: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	126, // 163: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	108, // 164: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 165: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 166: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 167: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 168: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 169: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	30,  // 170: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	32,  // 171: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	35,  // 172: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 173: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	37,  // 174: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 175: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	39,  // 176: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	41,  // 177: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	43,  // 178: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	46,  // 179: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	48,  // 180: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	51,  // 181: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	56,  // 182: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	59,  // 183: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	61,  // 184: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	63,  // 185: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	67,  // 186: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	70,  // 187: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	72,  // 188: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	75,  // 189: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	82,  // 190: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	87,  // 191: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	90,  // 192: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	92,  // 193: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	96,  // 194: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	98,  // 195: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	100, // 196: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	102, // 197: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	104, // 198: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	106, // 199: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 200: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 201: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 202: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 203: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	29,  // 204: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	31,  // 205: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	34,  // 206: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	36,  // 207: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 208: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	38,  // 209: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 210: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	40,  // 211: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	42,  // 212: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	45,  // 213: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	47,  // 214: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	50,  // 215: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	52,  // 216: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	58,  // 217: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	60,  // 218: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	62,  // 219: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	80,  // 220: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	69,  // 221: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	71,  // 222: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	74,  // 223: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	79,  // 224: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	86,  // 225: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	88,  // 226: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	91,  // 227: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	93,  // 228: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	97,  // 229: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	99,  // 230: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	101, // 231: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	103, // 232: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	105, // 233: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	107, // 234: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	200, // [200:235] is the sub-list for method output_type
-	165, // [165:200] is the sub-list for method input_type
-	165, // [165:165] is the sub-list for extension type_name
-	165, // [165:165] is the sub-list for extension extendee
-	0,   // [0:165] is the sub-list for field type_name
+	112, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	119, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	113, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	119, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	114, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	119, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	119, // 6: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	119, // 7: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	119, // 8: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	115, // 9: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	119, // 10: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	119, // 11: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	119, // 12: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	120, // 13: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	121, // 14: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	122, // 15: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	123, // 16: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	116, // 17: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	29,  // 18: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	14,  // 19: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
+	124, // 20: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	125, // 21: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	13,  // 22: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
+	16,  // 23: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	126, // 24: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	18,  // 25: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	21,  // 26: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 27: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 28: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 29: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	36,  // 30: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	23,  // 31: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	24,  // 32: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 33: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	126, // 34: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	19,  // 35: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	37,  // 36: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	25,  // 37: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 38: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	117, // 39: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	119, // 40: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	119, // 41: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	119, // 42: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	123, // 43: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	119, // 44: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	119, // 45: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	28,  // 46: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	119, // 47: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	119, // 48: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	119, // 49: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	121, // 50: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	122, // 51: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	123, // 52: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	124, // 53: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	118, // 54: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	125, // 55: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	27,  // 56: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 57: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 58: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 59: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 60: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	27,  // 61: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	29,  // 62: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 63: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 64: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 65: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 66: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 67: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	126, // 68: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	27,  // 69: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	34,  // 70: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 71: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	34,  // 72: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	127, // 73: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	128, // 74: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	129, // 75: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	129, // 76: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	129, // 77: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	129, // 78: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 79: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	119, // 80: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	50,  // 81: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	45,  // 82: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	127, // 83: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 84: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	34,  // 85: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	50,  // 86: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	129, // 87: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	54,  // 88: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	56,  // 89: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	34,  // 90: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	119, // 91: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	119, // 92: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	55,  // 93: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	55,  // 94: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	119, // 95: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	129, // 96: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	129, // 97: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 98: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	58,  // 99: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 100: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	50,  // 101: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	129, // 102: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	58,  // 103: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	50,  // 104: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	129, // 105: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	50,  // 106: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 107: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	129, // 108: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 109: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	119, // 110: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	119, // 111: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	129, // 112: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	121, // 113: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	119, // 114: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	119, // 115: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	130, // 116: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	67,  // 117: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	123, // 118: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 119: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 120: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	119, // 121: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	119, // 122: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	131, // 123: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	119, // 124: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	119, // 125: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	129, // 126: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	119, // 127: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 128: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	69,  // 129: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	69,  // 130: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	129, // 131: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 132: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	132, // 133: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	119, // 134: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	119, // 135: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	119, // 136: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	129, // 137: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 138: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 139: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 140: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	129, // 141: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 142: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	79,  // 143: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	77,  // 144: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	78,  // 145: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	66,  // 146: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 147: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	84,  // 148: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	82,  // 149: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	133, // 150: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	134, // 151: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	83,  // 152: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	119, // 153: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	125, // 154: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	119, // 155: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	135, // 156: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	136, // 157: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	137, // 158: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 159: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	138, // 160: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	87,  // 161: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	86,  // 162: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	88,  // 163: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	88,  // 164: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	135, // 165: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	92,  // 166: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	92,  // 167: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	135, // 168: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	92,  // 169: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 170: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	135, // 171: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	97,  // 172: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	97,  // 173: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	97,  // 174: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	98,  // 175: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	7,   // 176: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	135, // 177: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	111, // 178: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 179: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 180: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 181: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 182: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 183: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 184: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 185: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 186: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 187: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 188: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 189: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 190: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 191: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 192: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 193: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 194: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 195: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 196: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 197: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 198: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 199: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	68,  // 200: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	71,  // 201: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	73,  // 202: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	76,  // 203: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	85,  // 204: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	90,  // 205: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	93,  // 206: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	95,  // 207: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	99,  // 208: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	101, // 209: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	103, // 210: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	105, // 211: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	107, // 212: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	109, // 213: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 214: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 215: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 216: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 217: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 218: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 219: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 220: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 221: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 222: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 223: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 224: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 225: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 226: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 227: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 228: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 229: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 230: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 231: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 232: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 233: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	81,  // 234: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	70,  // 235: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	72,  // 236: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	75,  // 237: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	80,  // 238: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	89,  // 239: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	91,  // 240: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	94,  // 241: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	96,  // 242: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	100, // 243: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	102, // 244: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	104, // 245: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	106, // 246: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	108, // 247: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	110, // 248: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	214, // [214:249] is the sub-list for method output_type
+	179, // [179:214] is the sub-list for method input_type
+	179, // [179:179] is the sub-list for extension type_name
+	179, // [179:179] is the sub-list for extension extendee
+	0,   // [0:179] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -10120,18 +10534,18 @@ func file_spex_v1_spex_proto_init() {
 		(*Answer_Batch)(nil),
 		(*Answer_Delete)(nil),
 	}
-	file_spex_v1_spex_proto_msgTypes[39].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[59].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[75].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[82].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[90].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[40].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[60].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[78].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[85].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[93].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   103,
+			NumMessages:   109,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -301,7 +301,11 @@ type Report struct {
 	// For RUN_VIOLATION: the step also has a report of the kind DEVIATION. Skip this one to count steps.
 	AlsoDeviation bool `protobuf:"varint,234,opt,name=also_deviation,json=alsoDeviation,proto3" json:"also_deviation,omitempty"`
 	// For LOST_STEP.
-	LossReason    v1.LossReason `protobuf:"varint,235,opt,name=loss_reason,json=lossReason,proto3,enum=spex.types.v1.LossReason" json:"loss_reason,omitempty"`
+	LossReason v1.LossReason `protobuf:"varint,235,opt,name=loss_reason,json=lossReason,proto3,enum=spex.types.v1.LossReason" json:"loss_reason,omitempty"`
+	// For the kinds of rules, for WITHDRAWN, and for a TIMEOUT by the timeouts of states. These have an explanation too.
+	Finding *v1.Finding `protobuf:"bytes,500,opt,name=finding,proto3" json:"finding,omitempty"`
+	// The data of the step, if the report is about one that is stored.
+	Data          map[string]string `protobuf:"bytes,501,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,6 +529,20 @@ func (x *Report) GetLossReason() v1.LossReason {
 	return v1.LossReason(0)
 }
 
+func (x *Report) GetFinding() *v1.Finding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
+}
+
+func (x *Report) GetData() map[string]string {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 // ReportGap states that a shard no longer has some reports that the filters might have matched.
 type ReportGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -618,7 +636,7 @@ const file_spex_v1_watch_proto_rawDesc = "" +
 	"\areports\x18\x01 \x03(\v2\x0f.spex.v1.ReportR\areports\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12&\n" +
 	"\x04gaps\x18\x03 \x03(\v2\x12.spex.v1.ReportGapR\x04gaps\x121\n" +
-	"\bfailures\x18\x04 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\xad\b\n" +
+	"\bfailures\x18\x04 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"\xc9\t\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12-\n" +
@@ -652,7 +670,12 @@ const file_spex_v1_watch_proto_rawDesc = "" +
 	"event_time\x18\xe9\x01 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12&\n" +
 	"\x0ealso_deviation\x18\xea\x01 \x01(\bR\ralsoDeviation\x12;\n" +
 	"\vloss_reason\x18\xeb\x01 \x01(\x0e2\x19.spex.types.v1.LossReasonR\n" +
-	"lossReason\"\x8c\x01\n" +
+	"lossReason\x121\n" +
+	"\afinding\x18\xf4\x03 \x01(\v2\x16.spex.types.v1.FindingR\afinding\x12.\n" +
+	"\x04data\x18\xf5\x03 \x03(\v2\x19.spex.v1.Report.DataEntryR\x04data\x1a7\n" +
+	"\tDataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x01\n" +
 	"\tReportGap\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x19\n" +
 	"\bafter_id\x18\x02 \x01(\x04R\aafterId\x12\x1d\n" +
@@ -675,51 +698,55 @@ func file_spex_v1_watch_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_watch_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_v1_watch_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_spex_v1_watch_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_spex_v1_watch_proto_goTypes = []any{
 	(WatchRequest_From)(0),        // 0: spex.v1.WatchRequest.From
 	(*WatchRequest)(nil),          // 1: spex.v1.WatchRequest
 	(*WatchResponse)(nil),         // 2: spex.v1.WatchResponse
 	(*Report)(nil),                // 3: spex.v1.Report
 	(*ReportGap)(nil),             // 4: spex.v1.ReportGap
-	(v1.ReportKind)(0),            // 5: spex.types.v1.ReportKind
-	(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
-	(*ShardFailure)(nil),          // 7: spex.v1.ShardFailure
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-	(*v1.Transition)(nil),         // 9: spex.types.v1.Transition
-	(*v1.Judgement)(nil),          // 10: spex.types.v1.Judgement
-	(v1.ModelMode)(0),             // 11: spex.types.v1.ModelMode
-	(*v1.RunViolation)(nil),       // 12: spex.types.v1.RunViolation
-	(*v1.JointJudgement)(nil),     // 13: spex.types.v1.JointJudgement
-	(*v1.Origin)(nil),             // 14: spex.types.v1.Origin
-	(v1.LossReason)(0),            // 15: spex.types.v1.LossReason
+	nil,                           // 5: spex.v1.Report.DataEntry
+	(v1.ReportKind)(0),            // 6: spex.types.v1.ReportKind
+	(*durationpb.Duration)(nil),   // 7: google.protobuf.Duration
+	(*ShardFailure)(nil),          // 8: spex.v1.ShardFailure
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*v1.Transition)(nil),         // 10: spex.types.v1.Transition
+	(*v1.Judgement)(nil),          // 11: spex.types.v1.Judgement
+	(v1.ModelMode)(0),             // 12: spex.types.v1.ModelMode
+	(*v1.RunViolation)(nil),       // 13: spex.types.v1.RunViolation
+	(*v1.JointJudgement)(nil),     // 14: spex.types.v1.JointJudgement
+	(*v1.Origin)(nil),             // 15: spex.types.v1.Origin
+	(v1.LossReason)(0),            // 16: spex.types.v1.LossReason
+	(*v1.Finding)(nil),            // 17: spex.types.v1.Finding
 }
 var file_spex_v1_watch_proto_depIdxs = []int32{
-	5,  // 0: spex.v1.WatchRequest.kinds:type_name -> spex.types.v1.ReportKind
+	6,  // 0: spex.v1.WatchRequest.kinds:type_name -> spex.types.v1.ReportKind
 	0,  // 1: spex.v1.WatchRequest.from:type_name -> spex.v1.WatchRequest.From
-	6,  // 2: spex.v1.WatchRequest.heartbeat:type_name -> google.protobuf.Duration
+	7,  // 2: spex.v1.WatchRequest.heartbeat:type_name -> google.protobuf.Duration
 	3,  // 3: spex.v1.WatchResponse.reports:type_name -> spex.v1.Report
 	4,  // 4: spex.v1.WatchResponse.gaps:type_name -> spex.v1.ReportGap
-	7,  // 5: spex.v1.WatchResponse.failures:type_name -> spex.v1.ShardFailure
-	5,  // 6: spex.v1.Report.kind:type_name -> spex.types.v1.ReportKind
-	8,  // 7: spex.v1.Report.time:type_name -> google.protobuf.Timestamp
-	9,  // 8: spex.v1.Report.transition:type_name -> spex.types.v1.Transition
-	10, // 9: spex.v1.Report.judgement:type_name -> spex.types.v1.Judgement
-	11, // 10: spex.v1.Report.model_mode:type_name -> spex.types.v1.ModelMode
-	8,  // 11: spex.v1.Report.deadline:type_name -> google.protobuf.Timestamp
-	12, // 12: spex.v1.Report.run_violation:type_name -> spex.types.v1.RunViolation
-	13, // 13: spex.v1.Report.joint:type_name -> spex.types.v1.JointJudgement
-	14, // 14: spex.v1.Report.origin:type_name -> spex.types.v1.Origin
-	8,  // 15: spex.v1.Report.event_time:type_name -> google.protobuf.Timestamp
-	15, // 16: spex.v1.Report.loss_reason:type_name -> spex.types.v1.LossReason
-	5,  // 17: spex.v1.ReportGap.kinds:type_name -> spex.types.v1.ReportKind
-	1,  // 18: spex.v1.WatchService.Watch:input_type -> spex.v1.WatchRequest
-	2,  // 19: spex.v1.WatchService.Watch:output_type -> spex.v1.WatchResponse
-	19, // [19:20] is the sub-list for method output_type
-	18, // [18:19] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	8,  // 5: spex.v1.WatchResponse.failures:type_name -> spex.v1.ShardFailure
+	6,  // 6: spex.v1.Report.kind:type_name -> spex.types.v1.ReportKind
+	9,  // 7: spex.v1.Report.time:type_name -> google.protobuf.Timestamp
+	10, // 8: spex.v1.Report.transition:type_name -> spex.types.v1.Transition
+	11, // 9: spex.v1.Report.judgement:type_name -> spex.types.v1.Judgement
+	12, // 10: spex.v1.Report.model_mode:type_name -> spex.types.v1.ModelMode
+	9,  // 11: spex.v1.Report.deadline:type_name -> google.protobuf.Timestamp
+	13, // 12: spex.v1.Report.run_violation:type_name -> spex.types.v1.RunViolation
+	14, // 13: spex.v1.Report.joint:type_name -> spex.types.v1.JointJudgement
+	15, // 14: spex.v1.Report.origin:type_name -> spex.types.v1.Origin
+	9,  // 15: spex.v1.Report.event_time:type_name -> google.protobuf.Timestamp
+	16, // 16: spex.v1.Report.loss_reason:type_name -> spex.types.v1.LossReason
+	17, // 17: spex.v1.Report.finding:type_name -> spex.types.v1.Finding
+	5,  // 18: spex.v1.Report.data:type_name -> spex.v1.Report.DataEntry
+	6,  // 19: spex.v1.ReportGap.kinds:type_name -> spex.types.v1.ReportKind
+	1,  // 20: spex.v1.WatchService.Watch:input_type -> spex.v1.WatchRequest
+	2,  // 21: spex.v1.WatchService.Watch:output_type -> spex.v1.WatchResponse
+	21, // [21:22] is the sub-list for method output_type
+	20, // [20:21] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_watch_proto_init() }
@@ -734,7 +761,7 @@ func file_spex_v1_watch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_watch_proto_rawDesc), len(file_spex_v1_watch_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

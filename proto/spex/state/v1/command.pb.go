@@ -1307,6 +1307,7 @@ type InitInstance struct {
 	// Why the catalog allows no new instance of this version; empty if it allows one.
 	// A request that was already applied gets its first response in either case.
 	Refused       string `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`
+	EventClock    bool   `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1397,6 +1398,13 @@ func (x *InitInstance) GetRefused() string {
 	return ""
 }
 
+func (x *InitInstance) GetEventClock() bool {
+	if x != nil {
+		return x.EventClock
+	}
+	return false
+}
+
 type Step struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Key       *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -1416,7 +1424,11 @@ type Step struct {
 	// earlier step fails because another client has taken its place, the later one must fail too.
 	Behind string `protobuf:"bytes,210,opt,name=behind,proto3" json:"behind,omitempty"`
 	// The hash of the body of that request, 0 for any: the other client may have used the same id.
-	BehindHash    uint64 `protobuf:"varint,230,opt,name=behind_hash,json=behindHash,proto3" json:"behind_hash,omitempty"`
+	BehindHash uint64 `protobuf:"varint,230,opt,name=behind_hash,json=behindHash,proto3" json:"behind_hash,omitempty"`
+	// As rules.Data encodes it.
+	Data string `protobuf:"bytes,500,opt,name=data,proto3" json:"data,omitempty"`
+	// See spex.v1.TransitionRequest; unix nanoseconds, 0 means none.
+	QuietUntil    int64 `protobuf:"varint,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1524,6 +1536,20 @@ func (x *Step) GetBehind() string {
 func (x *Step) GetBehindHash() uint64 {
 	if x != nil {
 		return x.BehindHash
+	}
+	return 0
+}
+
+func (x *Step) GetData() string {
+	if x != nil {
+		return x.Data
+	}
+	return ""
+}
+
+func (x *Step) GetQuietUntil() int64 {
+	if x != nil {
+		return x.QuietUntil
 	}
 	return 0
 }
@@ -5544,7 +5570,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06source\"3\n" +
 	"\x03Key\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xdc\x02\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xfe\x02\n" +
 	"\fInitInstance\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
@@ -5555,10 +5581,12 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"request_id\x18\x06 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
 	"event_time\x18\a \x01(\x03R\teventTime\x12\x18\n" +
-	"\arefused\x18\b \x01(\tR\arefused\x1a7\n" +
+	"\arefused\x18\b \x01(\tR\arefused\x12 \n" +
+	"\vevent_clock\x18\xf4\x03 \x01(\bR\n" +
+	"eventClock\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcb\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x82\x03\n" +
 	"\x04Step\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x19\n" +
@@ -5573,7 +5601,10 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05specs\x18\xc8\x01 \x03(\tR\x05specs\x12\x17\n" +
 	"\x06behind\x18\xd2\x01 \x01(\tR\x06behind\x12 \n" +
 	"\vbehind_hash\x18\xe6\x01 \x01(\x04R\n" +
-	"behindHash\"/\n" +
+	"behindHash\x12\x13\n" +
+	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x12 \n" +
+	"\vquiet_until\x18\xf5\x03 \x01(\x03R\n" +
+	"quietUntil\"/\n" +
 	"\aEndHold\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\"\xc5\x02\n" +
 	"\fMockInstance\x12$\n" +

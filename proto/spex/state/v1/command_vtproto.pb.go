@@ -51,6 +51,8 @@ func (m *Step) CloneVT() *Step {
 	r.Incarnation = m.Incarnation
 	r.Behind = m.Behind
 	r.BehindHash = m.BehindHash
+	r.Data = m.Data
+	r.QuietUntil = m.QuietUntil
 	if rhs := m.After; rhs != nil {
 		tmpContainer := make([]string, len(rhs))
 		copy(tmpContainer, rhs)
@@ -167,6 +169,22 @@ func (m *Step) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.QuietUntil != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.QuietUntil))
+		i--
+		dAtA[i] = 0x1f
+		i--
+		dAtA[i] = 0xa8
+	}
+	if len(m.Data) > 0 {
+		i -= len(m.Data)
+		copy(dAtA[i:], m.Data)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Data)))
+		i--
+		dAtA[i] = 0x1f
+		i--
+		dAtA[i] = 0xa2
 	}
 	if m.BehindHash != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.BehindHash))
@@ -374,6 +392,13 @@ func (m *Step) SizeVT() (n int) {
 	}
 	if m.BehindHash != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.BehindHash))
+	}
+	l = len(m.Data)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.QuietUntil != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.QuietUntil))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -844,6 +869,57 @@ func (m *Step) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.BehindHash |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 500:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Data", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Data = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 501:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field QuietUntil", wireType)
+			}
+			m.QuietUntil = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.QuietUntil |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -1005,8 +1005,10 @@ type SpecRecord struct {
 	PendingVersion uint64                 `protobuf:"varint,6,opt,name=pending_version,json=pendingVersion,proto3" json:"pending_version,omitempty"`
 	FrontierTable  *FrontierTable         `protobuf:"bytes,60,opt,name=frontier_table,json=frontierTable,proto3" json:"frontier_table,omitempty"`
 	// When the version was dropped, unix nanoseconds; 0 if it was not.
-	DroppedAt     int64           `protobuf:"varint,110,opt,name=dropped_at,json=droppedAt,proto3" json:"dropped_at,omitempty"`
-	Overflow      *OverflowRecord `protobuf:"bytes,230,opt,name=overflow,proto3" json:"overflow,omitempty"`
+	DroppedAt int64           `protobuf:"varint,110,opt,name=dropped_at,json=droppedAt,proto3" json:"dropped_at,omitempty"`
+	Overflow  *OverflowRecord `protobuf:"bytes,230,opt,name=overflow,proto3" json:"overflow,omitempty"`
+	// In the order of the rules.
+	RuleCounts    []*v1.RuleCounts `protobuf:"bytes,500,rep,name=rule_counts,json=ruleCounts,proto3" json:"rule_counts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1100,6 +1102,13 @@ func (x *SpecRecord) GetDroppedAt() int64 {
 func (x *SpecRecord) GetOverflow() *OverflowRecord {
 	if x != nil {
 		return x.Overflow
+	}
+	return nil
+}
+
+func (x *SpecRecord) GetRuleCounts() []*v1.RuleCounts {
+	if x != nil {
+		return x.RuleCounts
 	}
 	return nil
 }
@@ -1658,6 +1667,7 @@ type InstanceRecord struct {
 	// The worst conformance of the steps from feature level 5 on; empty if all were ok.
 	Conformance   string            `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
 	Lost          []*LostStepRecord `protobuf:"bytes,231,rep,name=lost,proto3" json:"lost,omitempty"`
+	Rules         *RuleState        `protobuf:"bytes,500,opt,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1860,6 +1870,225 @@ func (x *InstanceRecord) GetLost() []*LostStepRecord {
 	return nil
 }
 
+func (x *InstanceRecord) GetRules() *RuleState {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+// RuleState is what the rules and the timeouts of states remember about an instance. In a set of rules, bit n stands for rule n.
+type RuleState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As package rules encodes them.
+	Totals []byte `protobuf:"bytes,1,opt,name=totals,proto3" json:"totals,omitempty"`
+	// In the order in which they were opened.
+	Deadlines []*RuleDeadline `protobuf:"bytes,2,rep,name=deadlines,proto3" json:"deadlines,omitempty"`
+	// The rules whose totals lack steps, and those that had no room for a key.
+	Incomplete uint64 `protobuf:"varint,3,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Full       uint64 `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`
+	// The rules that were broken, that were unchecked, and whose step came too late.
+	Broken    uint64 `protobuf:"varint,5,opt,name=broken,proto3" json:"broken,omitempty"`
+	Unchecked uint64 `protobuf:"varint,6,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	Late      uint64 `protobuf:"varint,7,opt,name=late,proto3" json:"late,omitempty"`
+	// Only event times make deadlines pass.
+	EventClock    bool `protobuf:"varint,8,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RuleState) Reset() {
+	*x = RuleState{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RuleState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RuleState) ProtoMessage() {}
+
+func (x *RuleState) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RuleState.ProtoReflect.Descriptor instead.
+func (*RuleState) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RuleState) GetTotals() []byte {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
+func (x *RuleState) GetDeadlines() []*RuleDeadline {
+	if x != nil {
+		return x.Deadlines
+	}
+	return nil
+}
+
+func (x *RuleState) GetIncomplete() uint64 {
+	if x != nil {
+		return x.Incomplete
+	}
+	return 0
+}
+
+func (x *RuleState) GetFull() uint64 {
+	if x != nil {
+		return x.Full
+	}
+	return 0
+}
+
+func (x *RuleState) GetBroken() uint64 {
+	if x != nil {
+		return x.Broken
+	}
+	return 0
+}
+
+func (x *RuleState) GetUnchecked() uint64 {
+	if x != nil {
+		return x.Unchecked
+	}
+	return 0
+}
+
+func (x *RuleState) GetLate() uint64 {
+	if x != nil {
+		return x.Late
+	}
+	return 0
+}
+
+func (x *RuleState) GetEventClock() bool {
+	if x != nil {
+		return x.EventClock
+	}
+	return false
+}
+
+// RuleDeadline is a deadline whose step has not come. Times are unix nanoseconds.
+type RuleDeadline struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The position of the rule, or -1 for the timeout of a state.
+	Rule int32 `protobuf:"zigzag32,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The values of per, or the state, as package rules encodes them.
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// The step that opened it.
+	Seq    uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
+	Action string `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
+	Within int64  `protobuf:"varint,5,opt,name=within,proto3" json:"within,omitempty"`
+	// The last instant that is in time, by the clock of the instance and by event times.
+	Due      int64 `protobuf:"varint,6,opt,name=due,proto3" json:"due,omitempty"`
+	EventDue int64 `protobuf:"varint,7,opt,name=event_due,json=eventDue,proto3" json:"event_due,omitempty"`
+	// It was reported, and stays so that a late step can withdraw the finding.
+	Overdue       bool `protobuf:"varint,8,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RuleDeadline) Reset() {
+	*x = RuleDeadline{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RuleDeadline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RuleDeadline) ProtoMessage() {}
+
+func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
+func (*RuleDeadline) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RuleDeadline) GetRule() int32 {
+	if x != nil {
+		return x.Rule
+	}
+	return 0
+}
+
+func (x *RuleDeadline) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *RuleDeadline) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *RuleDeadline) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *RuleDeadline) GetWithin() int64 {
+	if x != nil {
+		return x.Within
+	}
+	return 0
+}
+
+func (x *RuleDeadline) GetDue() int64 {
+	if x != nil {
+		return x.Due
+	}
+	return 0
+}
+
+func (x *RuleDeadline) GetEventDue() int64 {
+	if x != nil {
+		return x.EventDue
+	}
+	return 0
+}
+
+func (x *RuleDeadline) GetOverdue() bool {
+	if x != nil {
+		return x.Overdue
+	}
+	return false
+}
+
 // LostStepRecord is a held step that could not be applied.
 type LostStepRecord struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1877,7 +2106,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +2118,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +2131,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -1968,7 +2197,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2209,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2222,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -2068,14 +2297,17 @@ type StepRecord struct {
 	Judgement  *v1.Judgement          `protobuf:"bytes,5,opt,name=judgement,proto3" json:"judgement,omitempty"`
 	Origin     *v1.Origin             `protobuf:"bytes,230,opt,name=origin,proto3" json:"origin,omitempty"`
 	// The next step did not come in time.
-	TimedOut      bool `protobuf:"varint,231,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
+	TimedOut bool `protobuf:"varint,231,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
+	// As rules.Data encodes it.
+	Data          string        `protobuf:"bytes,500,opt,name=data,proto3" json:"data,omitempty"`
+	Findings      []*v1.Finding `protobuf:"bytes,501,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +2319,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +2332,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -2152,6 +2384,20 @@ func (x *StepRecord) GetTimedOut() bool {
 	return false
 }
 
+func (x *StepRecord) GetData() string {
+	if x != nil {
+		return x.Data
+	}
+	return ""
+}
+
+func (x *StepRecord) GetFindings() []*v1.Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Steps         []*StepRecord          `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
@@ -2161,7 +2407,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2419,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2432,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -2197,23 +2443,25 @@ func (x *HistoryRecord) GetSteps() []*StepRecord {
 }
 
 type SeenRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RequestId     string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Hash          uint64                 `protobuf:"varint,2,opt,name=hash,proto3" json:"hash,omitempty"`
-	At            int64                  `protobuf:"varint,3,opt,name=at,proto3" json:"at,omitempty"`
-	Kind          uint32                 `protobuf:"varint,4,opt,name=kind,proto3" json:"kind,omitempty"`
-	Incarnation   uint64                 `protobuf:"varint,5,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Seq           uint64                 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
-	FromState     string                 `protobuf:"bytes,7,opt,name=from_state,json=fromState,proto3" json:"from_state,omitempty"`
-	Verdict       v1.Verdict             `protobuf:"varint,8,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
-	Index         uint64                 `protobuf:"varint,9,opt,name=index,proto3" json:"index,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	RequestId   string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Hash        uint64                 `protobuf:"varint,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	At          int64                  `protobuf:"varint,3,opt,name=at,proto3" json:"at,omitempty"`
+	Kind        uint32                 `protobuf:"varint,4,opt,name=kind,proto3" json:"kind,omitempty"`
+	Incarnation uint64                 `protobuf:"varint,5,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Seq         uint64                 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
+	FromState   string                 `protobuf:"bytes,7,opt,name=from_state,json=fromState,proto3" json:"from_state,omitempty"`
+	Verdict     v1.Verdict             `protobuf:"varint,8,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
+	Index       uint64                 `protobuf:"varint,9,opt,name=index,proto3" json:"index,omitempty"`
+	// The step broke a rule.
+	Broken        bool `protobuf:"varint,500,opt,name=broken,proto3" json:"broken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2473,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2486,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -2304,6 +2552,13 @@ func (x *SeenRecord) GetIndex() uint64 {
 	return 0
 }
 
+func (x *SeenRecord) GetBroken() bool {
+	if x != nil {
+		return x.Broken
+	}
+	return false
+}
+
 type WindowRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Entries       []*SeenRecord          `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
@@ -2313,7 +2568,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2580,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2593,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -2369,7 +2624,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2636,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2649,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -2471,7 +2726,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2738,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2751,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -2525,7 +2780,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2537,7 +2792,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2550,7 +2805,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -2603,14 +2858,17 @@ type ReportRecord struct {
 	EventTime     int64      `protobuf:"varint,231,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	AlsoDeviation bool       `protobuf:"varint,232,opt,name=also_deviation,json=alsoDeviation,proto3" json:"also_deviation,omitempty"`
 	// For LOST_STEP.
-	Lost          *LostStepRecord `protobuf:"bytes,233,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost    *LostStepRecord `protobuf:"bytes,233,opt,name=lost,proto3" json:"lost,omitempty"`
+	Finding *v1.Finding     `protobuf:"bytes,500,opt,name=finding,proto3" json:"finding,omitempty"`
+	// As rules.Data encodes it.
+	Data          string `protobuf:"bytes,501,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2880,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2893,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -2764,6 +3022,20 @@ func (x *ReportRecord) GetLost() *LostStepRecord {
 	return nil
 }
 
+func (x *ReportRecord) GetFinding() *v1.Finding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
+}
+
+func (x *ReportRecord) GetData() string {
+	if x != nil {
+		return x.Data
+	}
+	return ""
+}
+
 type SpecVersionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -2781,7 +3053,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +3065,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +3078,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -2875,7 +3147,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2887,7 +3159,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2900,7 +3172,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -3018,7 +3290,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3302,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3315,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -3121,7 +3393,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3133,7 +3405,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3146,7 +3418,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -3244,7 +3516,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3528,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3541,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -3298,7 +3570,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3310,7 +3582,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3323,7 +3595,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -3352,7 +3624,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3364,7 +3636,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3377,7 +3649,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -3406,7 +3678,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3690,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3703,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -3535,7 +3807,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\rR\x05index\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04data\"\xbd\x03\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\"\xfa\x03\n" +
 	"\n" +
 	"SpecRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
@@ -3547,7 +3819,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0efrontier_table\x18< \x01(\v2\x1c.spex.state.v1.FrontierTableR\rfrontierTable\x12\x1d\n" +
 	"\n" +
 	"dropped_at\x18n \x01(\x03R\tdroppedAt\x12:\n" +
-	"\boverflow\x18\xe6\x01 \x01(\v2\x1d.spex.state.v1.OverflowRecordR\boverflow\"\x9e\x01\n" +
+	"\boverflow\x18\xe6\x01 \x01(\v2\x1d.spex.state.v1.OverflowRecordR\boverflow\x12;\n" +
+	"\vrule_counts\x18\xf4\x03 \x03(\v2\x19.spex.types.v1.RuleCountsR\n" +
+	"ruleCounts\"\x9e\x01\n" +
 	"\x0eOverflowRecord\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x04R\x05steps\x12'\n" +
 	"\x0fforbidden_steps\x18\x02 \x01(\x04R\x0eforbiddenSteps\x12#\n" +
@@ -3604,7 +3878,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"incomplete\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xe9\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\x9a\a\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -3634,7 +3908,29 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"aheadTimes\x12!\n" +
 	"\fahead_hashes\x18G \x03(\x06R\vaheadHashes\x12!\n" +
 	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x122\n" +
-	"\x04lost\x18\xe7\x01 \x03(\v2\x1d.spex.state.v1.LostStepRecordR\x04lost\"\xed\x01\n" +
+	"\x04lost\x18\xe7\x01 \x03(\v2\x1d.spex.state.v1.LostStepRecordR\x04lost\x12/\n" +
+	"\x05rules\x18\xf4\x03 \x01(\v2\x18.spex.state.v1.RuleStateR\x05rules\"\xfd\x01\n" +
+	"\tRuleState\x12\x16\n" +
+	"\x06totals\x18\x01 \x01(\fR\x06totals\x129\n" +
+	"\tdeadlines\x18\x02 \x03(\v2\x1b.spex.state.v1.RuleDeadlineR\tdeadlines\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x03 \x01(\x04R\n" +
+	"incomplete\x12\x12\n" +
+	"\x04full\x18\x04 \x01(\x04R\x04full\x12\x16\n" +
+	"\x06broken\x18\x05 \x01(\x04R\x06broken\x12\x1c\n" +
+	"\tunchecked\x18\x06 \x01(\x04R\tunchecked\x12\x12\n" +
+	"\x04late\x18\a \x01(\x04R\x04late\x12\x1f\n" +
+	"\vevent_clock\x18\b \x01(\bR\n" +
+	"eventClock\"\xbf\x01\n" +
+	"\fRuleDeadline\x12\x12\n" +
+	"\x04rule\x18\x01 \x01(\x11R\x04rule\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x16\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action\x12\x16\n" +
+	"\x06within\x18\x05 \x01(\x03R\x06within\x12\x10\n" +
+	"\x03due\x18\x06 \x01(\x03R\x03due\x12\x1b\n" +
+	"\tevent_due\x18\a \x01(\x03R\beventDue\x12\x18\n" +
+	"\aoverdue\x18\b \x01(\bR\aoverdue\"\xed\x01\n" +
 	"\x0eLostStepRecord\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x129\n" +
@@ -3655,7 +3951,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\flast_actions\x18\x06 \x03(\tR\vlastActions\x12\x18\n" +
 	"\aactions\x18\a \x01(\x04R\aactions\x12\x1a\n" +
 	"\banywhere\x18\b \x01(\bR\banywhere\x12&\n" +
-	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xb2\x02\n" +
+	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xfc\x02\n" +
 	"\n" +
 	"StepRecord\x129\n" +
 	"\n" +
@@ -3667,9 +3963,11 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\averdict\x18\x04 \x01(\x0e2\x16.spex.types.v1.VerdictR\averdict\x126\n" +
 	"\tjudgement\x18\x05 \x01(\v2\x18.spex.types.v1.JudgementR\tjudgement\x12.\n" +
 	"\x06origin\x18\xe6\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12\x1c\n" +
-	"\ttimed_out\x18\xe7\x01 \x01(\bR\btimedOut\"@\n" +
+	"\ttimed_out\x18\xe7\x01 \x01(\bR\btimedOut\x12\x13\n" +
+	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x123\n" +
+	"\bfindings\x18\xf5\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\"@\n" +
 	"\rHistoryRecord\x12/\n" +
-	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\xfe\x01\n" +
+	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\x97\x02\n" +
 	"\n" +
 	"SeenRecord\x12\x1d\n" +
 	"\n" +
@@ -3682,7 +3980,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"from_state\x18\a \x01(\tR\tfromState\x120\n" +
 	"\averdict\x18\b \x01(\x0e2\x16.spex.types.v1.VerdictR\averdict\x12\x14\n" +
-	"\x05index\x18\t \x01(\x04R\x05index\"C\n" +
+	"\x05index\x18\t \x01(\x04R\x05index\x12\x17\n" +
+	"\x06broken\x18\xf4\x03 \x01(\bR\x06broken\"C\n" +
 	"\fWindowRecord\x123\n" +
 	"\aentries\x18\x01 \x03(\v2\x19.spex.state.v1.SeenRecordR\aentries\"\x9a\x03\n" +
 	"\x0eAwaitingRecord\x12*\n" +
@@ -3704,7 +4003,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0eHeldStepRecord\x12'\n" +
 	"\x04step\x18\x01 \x01(\v2\x13.spex.state.v1.StepR\x04step\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05until\x18\x03 \x01(\x03R\x05until\"\xf6\x05\n" +
+	"\x05until\x18\x03 \x01(\x03R\x05until\"\xbe\x06\n" +
 	"\fReportRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12*\n" +
@@ -3726,7 +4025,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"event_time\x18\xe7\x01 \x01(\x03R\teventTime\x12&\n" +
 	"\x0ealso_deviation\x18\xe8\x01 \x01(\bR\ralsoDeviation\x122\n" +
-	"\x04lost\x18\xe9\x01 \x01(\v2\x1d.spex.state.v1.LostStepRecordR\x04lost\"\xdd\x01\n" +
+	"\x04lost\x18\xe9\x01 \x01(\v2\x1d.spex.state.v1.LostStepRecordR\x04lost\x121\n" +
+	"\afinding\x18\xf4\x03 \x01(\v2\x16.spex.types.v1.FindingR\afinding\x12\x13\n" +
+	"\x04data\x18\xf5\x03 \x01(\tR\x04data\"\xdd\x01\n" +
 	"\x11SpecVersionRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
 	"\rspecification\x18\x02 \x01(\v2\x1c.spex.types.v1.SpecificationR\rspecification\x12\x1d\n" +
@@ -3807,7 +4108,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -3822,54 +4123,58 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*Tally)(nil),               // 10: spex.state.v1.Tally
 	(*MetaEntry)(nil),           // 11: spex.state.v1.MetaEntry
 	(*InstanceRecord)(nil),      // 12: spex.state.v1.InstanceRecord
-	(*LostStepRecord)(nil),      // 13: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 14: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 15: spex.state.v1.StepRecord
-	(*HistoryRecord)(nil),       // 16: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 17: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 18: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 19: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 20: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 21: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 22: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 23: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 24: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 25: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 26: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 27: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 28: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 29: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 30: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 31: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 32: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 33: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 34: spex.state.v1.Token
-	(*Change)(nil),              // 35: spex.state.v1.Change
-	(*Note)(nil),                // 36: spex.state.v1.Note
-	(*Restore)(nil),             // 37: spex.state.v1.Restore
-	(*SlotRange)(nil),           // 38: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 39: spex.state.v1.Settings
-	(*Backup)(nil),              // 40: spex.state.v1.Backup
-	(*SpecKey)(nil),             // 41: spex.state.v1.SpecKey
-	(*v1.Specification)(nil),    // 42: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 43: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 44: spex.state.v1.FrontierTable
-	(*VersionedTransition)(nil), // 45: spex.state.v1.VersionedTransition
-	(*v1.Transition)(nil),       // 46: spex.types.v1.Transition
-	(v1.Verdict)(0),             // 47: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 48: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 49: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 50: spex.types.v1.Consequences
-	(*Key)(nil),                 // 51: spex.state.v1.Key
-	(v1.LossReason)(0),          // 52: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 53: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 54: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 55: spex.types.v1.Origin
-	(*Step)(nil),                // 56: spex.state.v1.Step
-	(v1.ReportKind)(0),          // 57: spex.types.v1.ReportKind
-	(v1.ModelEventKind)(0),      // 58: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 59: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 60: spex.state.v1.Erasure
+	(*RuleState)(nil),           // 13: spex.state.v1.RuleState
+	(*RuleDeadline)(nil),        // 14: spex.state.v1.RuleDeadline
+	(*LostStepRecord)(nil),      // 15: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 16: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 17: spex.state.v1.StepRecord
+	(*HistoryRecord)(nil),       // 18: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 19: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 20: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 21: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 22: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 23: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 24: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 25: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 26: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 27: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 28: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 29: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 30: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 31: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 32: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 33: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 34: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 35: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 36: spex.state.v1.Token
+	(*Change)(nil),              // 37: spex.state.v1.Change
+	(*Note)(nil),                // 38: spex.state.v1.Note
+	(*Restore)(nil),             // 39: spex.state.v1.Restore
+	(*SlotRange)(nil),           // 40: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 41: spex.state.v1.Settings
+	(*Backup)(nil),              // 42: spex.state.v1.Backup
+	(*SpecKey)(nil),             // 43: spex.state.v1.SpecKey
+	(*v1.Specification)(nil),    // 44: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 45: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 46: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 47: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 48: spex.state.v1.VersionedTransition
+	(*v1.Transition)(nil),       // 49: spex.types.v1.Transition
+	(v1.Verdict)(0),             // 50: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 51: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 52: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 53: spex.types.v1.Consequences
+	(*Key)(nil),                 // 54: spex.state.v1.Key
+	(v1.LossReason)(0),          // 55: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 56: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 57: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 58: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 59: spex.types.v1.Finding
+	(*Step)(nil),                // 60: spex.state.v1.Step
+	(v1.ReportKind)(0),          // 61: spex.types.v1.ReportKind
+	(v1.ModelEventKind)(0),      // 62: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 63: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 64: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	2,  // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -3879,94 +4184,99 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	7,  // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	8,  // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	12, // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	16, // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	18, // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	19, // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	31, // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	22, // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	32, // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	33, // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	23, // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	24, // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	25, // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	26, // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	27, // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	18, // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	20, // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	21, // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	33, // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	24, // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	34, // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	35, // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	25, // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	26, // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	27, // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	28, // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	29, // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	9,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	20, // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	34, // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	35, // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	36, // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	29, // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	30, // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
-	37, // 26: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	38, // 27: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	39, // 28: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	37, // 29: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	40, // 30: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	41, // 31: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	42, // 32: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	43, // 33: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	44, // 34: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	22, // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	36, // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	37, // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	38, // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	31, // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	32, // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	39, // 26: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	40, // 27: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	41, // 28: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	39, // 29: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	42, // 30: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	43, // 31: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	44, // 32: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	45, // 33: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	46, // 34: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	6,  // 35: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	0,  // 36: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	45, // 37: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	46, // 38: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	47, // 39: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	48, // 40: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	48, // 41: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	49, // 42: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	14, // 43: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	50, // 44: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10, // 45: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	46, // 46: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	51, // 47: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	41, // 48: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	11, // 49: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	14, // 50: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	13, // 51: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	46, // 52: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	52, // 53: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	53, // 54: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	46, // 55: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	47, // 56: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	54, // 57: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	55, // 58: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	15, // 59: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	47, // 60: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	17, // 61: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	48, // 62: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	41, // 63: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	46, // 64: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	14, // 65: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	51, // 66: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	21, // 67: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	56, // 68: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	41, // 69: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	48, // 70: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	46, // 71: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	54, // 72: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	57, // 73: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	43, // 74: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	14, // 75: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	49, // 76: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	55, // 77: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	13, // 78: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	41, // 79: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	42, // 80: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	41, // 81: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	43, // 82: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	46, // 83: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	58, // 84: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	46, // 85: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	59, // 86: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,  // 87: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	41, // 88: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	60, // 89: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	90, // [90:90] is the sub-list for method output_type
-	90, // [90:90] is the sub-list for method input_type
-	90, // [90:90] is the sub-list for extension type_name
-	90, // [90:90] is the sub-list for extension extendee
-	0,  // [0:90] is the sub-list for field type_name
+	47, // 36: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	0,  // 37: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	48, // 38: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	49, // 39: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	50, // 40: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	51, // 41: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	51, // 42: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	52, // 43: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	16, // 44: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	53, // 45: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10, // 46: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	49, // 47: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	54, // 48: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	43, // 49: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	11, // 50: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	16, // 51: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	15, // 52: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	13, // 53: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	14, // 54: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	49, // 55: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	55, // 56: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	56, // 57: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	49, // 58: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	50, // 59: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	57, // 60: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	58, // 61: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	59, // 62: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	17, // 63: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	50, // 64: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	19, // 65: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	51, // 66: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	43, // 67: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	49, // 68: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	16, // 69: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	54, // 70: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	23, // 71: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	60, // 72: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	43, // 73: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	51, // 74: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	49, // 75: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	57, // 76: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	61, // 77: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	45, // 78: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	16, // 79: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	52, // 80: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	58, // 81: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	15, // 82: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	59, // 83: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	43, // 84: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	44, // 85: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	43, // 86: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	45, // 87: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	49, // 88: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	62, // 89: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	49, // 90: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	63, // 91: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,  // 92: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	43, // 93: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	64, // 94: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	95, // [95:95] is the sub-list for method output_type
+	95, // [95:95] is the sub-list for method input_type
+	95, // [95:95] is the sub-list for extension type_name
+	95, // [95:95] is the sub-list for extension extendee
+	0,  // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -4009,7 +4319,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -165,6 +165,14 @@ const (
 	ReportKind_REPORT_KIND_JOINT_DEVIATION ReportKind = 4
 	// A held step could not be applied; see LossReason.
 	ReportKind_REPORT_KIND_LOST_STEP ReportKind = 5
+	// A step broke a rule.
+	ReportKind_REPORT_KIND_RULE_BROKEN ReportKind = 6
+	// A step that a rule expects did not come in time.
+	ReportKind_REPORT_KIND_RULE_OVERDUE ReportKind = 7
+	// A rule could not be checked. It is reported once for each instance and rule.
+	ReportKind_REPORT_KIND_RULE_UNCHECKED ReportKind = 8
+	// A late step showed that it was in time: an earlier TIMEOUT or RULE_OVERDUE was wrong.
+	ReportKind_REPORT_KIND_WITHDRAWN ReportKind = 9
 	// An instance began.
 	ReportKind_REPORT_KIND_INITIALISED ReportKind = 16
 	// An instance was deleted on request.
@@ -184,6 +192,10 @@ var (
 		3:  "REPORT_KIND_RUN_VIOLATION",
 		4:  "REPORT_KIND_JOINT_DEVIATION",
 		5:  "REPORT_KIND_LOST_STEP",
+		6:  "REPORT_KIND_RULE_BROKEN",
+		7:  "REPORT_KIND_RULE_OVERDUE",
+		8:  "REPORT_KIND_RULE_UNCHECKED",
+		9:  "REPORT_KIND_WITHDRAWN",
 		16: "REPORT_KIND_INITIALISED",
 		17: "REPORT_KIND_DELETED",
 		18: "REPORT_KIND_PRUNED",
@@ -196,6 +208,10 @@ var (
 		"REPORT_KIND_RUN_VIOLATION":   3,
 		"REPORT_KIND_JOINT_DEVIATION": 4,
 		"REPORT_KIND_LOST_STEP":       5,
+		"REPORT_KIND_RULE_BROKEN":     6,
+		"REPORT_KIND_RULE_OVERDUE":    7,
+		"REPORT_KIND_RULE_UNCHECKED":  8,
+		"REPORT_KIND_WITHDRAWN":       9,
 		"REPORT_KIND_INITIALISED":     16,
 		"REPORT_KIND_DELETED":         17,
 		"REPORT_KIND_PRUNED":          18,
@@ -462,6 +478,137 @@ func (OnMissingModel) EnumDescriptor() ([]byte, []int) {
 	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
+// DataType is how rules read the text of a field.
+type DataType int32
+
+const (
+	DataType_DATA_TYPE_UNSPECIFIED DataType = 0
+	DataType_DATA_TYPE_TEXT        DataType = 1
+	// An exact decimal with up to 20 digits before the point and 18 after.
+	DataType_DATA_TYPE_NUMBER DataType = 2
+	// RFC 3339.
+	DataType_DATA_TYPE_TIME DataType = 3
+	// Such as 90s, 1h30m or 2d.
+	DataType_DATA_TYPE_DURATION DataType = 4
+	// true or false.
+	DataType_DATA_TYPE_BOOL DataType = 5
+)
+
+// Enum value maps for DataType.
+var (
+	DataType_name = map[int32]string{
+		0: "DATA_TYPE_UNSPECIFIED",
+		1: "DATA_TYPE_TEXT",
+		2: "DATA_TYPE_NUMBER",
+		3: "DATA_TYPE_TIME",
+		4: "DATA_TYPE_DURATION",
+		5: "DATA_TYPE_BOOL",
+	}
+	DataType_value = map[string]int32{
+		"DATA_TYPE_UNSPECIFIED": 0,
+		"DATA_TYPE_TEXT":        1,
+		"DATA_TYPE_NUMBER":      2,
+		"DATA_TYPE_TIME":        3,
+		"DATA_TYPE_DURATION":    4,
+		"DATA_TYPE_BOOL":        5,
+	}
+)
+
+func (x DataType) Enum() *DataType {
+	p := new(DataType)
+	*p = x
+	return p
+}
+
+func (x DataType) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (DataType) Descriptor() protoreflect.EnumDescriptor {
+	return file_spex_types_v1_types_proto_enumTypes[7].Descriptor()
+}
+
+func (DataType) Type() protoreflect.EnumType {
+	return &file_spex_types_v1_types_proto_enumTypes[7]
+}
+
+func (x DataType) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use DataType.Descriptor instead.
+func (DataType) EnumDescriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+}
+
+// UncheckedReason is why a rule could not be checked.
+type UncheckedReason int32
+
+const (
+	UncheckedReason_UNCHECKED_REASON_UNSPECIFIED UncheckedReason = 0
+	// A field is absent.
+	UncheckedReason_UNCHECKED_REASON_MISSING UncheckedReason = 1
+	// A field does not have the form of its type.
+	UncheckedReason_UNCHECKED_REASON_MALFORMED UncheckedReason = 2
+	// A result has too many digits.
+	UncheckedReason_UNCHECKED_REASON_OVERFLOW UncheckedReason = 3
+	// The rule reads the last step with an action, and there was none.
+	UncheckedReason_UNCHECKED_REASON_NO_STEP UncheckedReason = 4
+	// Earlier steps are not in the totals: one had no key, or the instance was mocked or migrated.
+	UncheckedReason_UNCHECKED_REASON_NO_TOTALS UncheckedReason = 5
+	// The instance has reached the limit on keys or totals.
+	UncheckedReason_UNCHECKED_REASON_LIMIT UncheckedReason = 6
+)
+
+// Enum value maps for UncheckedReason.
+var (
+	UncheckedReason_name = map[int32]string{
+		0: "UNCHECKED_REASON_UNSPECIFIED",
+		1: "UNCHECKED_REASON_MISSING",
+		2: "UNCHECKED_REASON_MALFORMED",
+		3: "UNCHECKED_REASON_OVERFLOW",
+		4: "UNCHECKED_REASON_NO_STEP",
+		5: "UNCHECKED_REASON_NO_TOTALS",
+		6: "UNCHECKED_REASON_LIMIT",
+	}
+	UncheckedReason_value = map[string]int32{
+		"UNCHECKED_REASON_UNSPECIFIED": 0,
+		"UNCHECKED_REASON_MISSING":     1,
+		"UNCHECKED_REASON_MALFORMED":   2,
+		"UNCHECKED_REASON_OVERFLOW":    3,
+		"UNCHECKED_REASON_NO_STEP":     4,
+		"UNCHECKED_REASON_NO_TOTALS":   5,
+		"UNCHECKED_REASON_LIMIT":       6,
+	}
+)
+
+func (x UncheckedReason) Enum() *UncheckedReason {
+	p := new(UncheckedReason)
+	*p = x
+	return p
+}
+
+func (x UncheckedReason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (UncheckedReason) Descriptor() protoreflect.EnumDescriptor {
+	return file_spex_types_v1_types_proto_enumTypes[8].Descriptor()
+}
+
+func (UncheckedReason) Type() protoreflect.EnumType {
+	return &file_spex_types_v1_types_proto_enumTypes[8]
+}
+
+func (x UncheckedReason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use UncheckedReason.Descriptor instead.
+func (UncheckedReason) EnumDescriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
+}
+
 // LossReason states why a held step could not be applied.
 type LossReason int32
 
@@ -511,11 +658,11 @@ func (x LossReason) String() string {
 }
 
 func (LossReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[7].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[9].Descriptor()
 }
 
 func (LossReason) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[7]
+	return &file_spex_types_v1_types_proto_enumTypes[9]
 }
 
 func (x LossReason) Number() protoreflect.EnumNumber {
@@ -524,7 +671,7 @@ func (x LossReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LossReason.Descriptor instead.
 func (LossReason) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 // RunViolationKind is what the steps of an instance prove, whatever its model has.
@@ -565,11 +712,11 @@ func (x RunViolationKind) String() string {
 }
 
 func (RunViolationKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[8].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[10].Descriptor()
 }
 
 func (RunViolationKind) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[8]
+	return &file_spex_types_v1_types_proto_enumTypes[10]
 }
 
 func (x RunViolationKind) Number() protoreflect.EnumNumber {
@@ -578,7 +725,7 @@ func (x RunViolationKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RunViolationKind.Descriptor instead.
 func (RunViolationKind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 // Reason is the machine-readable cause of an error.
@@ -750,11 +897,11 @@ func (x Reason) String() string {
 }
 
 func (Reason) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[9].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[11].Descriptor()
 }
 
 func (Reason) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[9]
+	return &file_spex_types_v1_types_proto_enumTypes[11]
 }
 
 func (x Reason) Number() protoreflect.EnumNumber {
@@ -763,7 +910,7 @@ func (x Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reason.Descriptor instead.
 func (Reason) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 // SpaceLevel states how a node reacts to the free space on its disk.
@@ -806,11 +953,11 @@ func (x SpaceLevel) String() string {
 }
 
 func (SpaceLevel) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[10].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[12].Descriptor()
 }
 
 func (SpaceLevel) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[10]
+	return &file_spex_types_v1_types_proto_enumTypes[12]
 }
 
 func (x SpaceLevel) Number() protoreflect.EnumNumber {
@@ -819,7 +966,7 @@ func (x SpaceLevel) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SpaceLevel.Descriptor instead.
 func (SpaceLevel) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 // MemoryLevel states how the shards of a node react to its free memory.
@@ -866,11 +1013,11 @@ func (x MemoryLevel) String() string {
 }
 
 func (MemoryLevel) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[11].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[13].Descriptor()
 }
 
 func (MemoryLevel) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[11]
+	return &file_spex_types_v1_types_proto_enumTypes[13]
 }
 
 func (x MemoryLevel) Number() protoreflect.EnumNumber {
@@ -879,7 +1026,7 @@ func (x MemoryLevel) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MemoryLevel.Descriptor instead.
 func (MemoryLevel) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 // Role states what a caller may do. Each role includes the ones before it, except that
@@ -935,11 +1082,11 @@ func (x Role) String() string {
 }
 
 func (Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[12].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[14].Descriptor()
 }
 
 func (Role) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[12]
+	return &file_spex_types_v1_types_proto_enumTypes[14]
 }
 
 func (x Role) Number() protoreflect.EnumNumber {
@@ -948,7 +1095,7 @@ func (x Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Role.Descriptor instead.
 func (Role) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 type PrunableStates_Kind int32
@@ -990,11 +1137,11 @@ func (x PrunableStates_Kind) String() string {
 }
 
 func (PrunableStates_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[13].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[15].Descriptor()
 }
 
 func (PrunableStates_Kind) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[13]
+	return &file_spex_types_v1_types_proto_enumTypes[15]
 }
 
 func (x PrunableStates_Kind) Number() protoreflect.EnumNumber {
@@ -1079,7 +1226,9 @@ type ErrorPolicy struct {
 	TransitionTimeout ErrorAction `protobuf:"varint,3,opt,name=transition_timeout,json=transitionTimeout,proto3,enum=spex.types.v1.ErrorAction" json:"transition_timeout,omitempty"`
 	// For steps that the specification allows and the model has not seen. The default is
 	// the action of deviation_still_equivalent.
-	CoverageGap   ErrorAction `protobuf:"varint,100,opt,name=coverage_gap,json=coverageGap,proto3,enum=spex.types.v1.ErrorAction" json:"coverage_gap,omitempty"`
+	CoverageGap ErrorAction `protobuf:"varint,100,opt,name=coverage_gap,json=coverageGap,proto3,enum=spex.types.v1.ErrorAction" json:"coverage_gap,omitempty"`
+	// For steps that break a rule, and deadlines of rules that pass. Default reject.
+	Rule          ErrorAction `protobuf:"varint,500,opt,name=rule,proto3,enum=spex.types.v1.ErrorAction" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1138,6 +1287,13 @@ func (x *ErrorPolicy) GetTransitionTimeout() ErrorAction {
 func (x *ErrorPolicy) GetCoverageGap() ErrorAction {
 	if x != nil {
 		return x.CoverageGap
+	}
+	return ErrorAction_ERROR_ACTION_UNSPECIFIED
+}
+
+func (x *ErrorPolicy) GetRule() ErrorAction {
+	if x != nil {
+		return x.Rule
 	}
 	return ErrorAction_ERROR_ACTION_UNSPECIFIED
 }
@@ -1221,7 +1377,14 @@ type Specification struct {
 	CauseTimeout *durationpb.Duration `protobuf:"bytes,180,opt,name=cause_timeout,json=causeTimeout,proto3" json:"cause_timeout,omitempty"`
 	// The parts that run side by side; `transitions` is their composition. Empty for a
 	// specification without parts.
-	Parts         []*SpecificationPart `protobuf:"bytes,181,rep,name=parts,proto3" json:"parts,omitempty"`
+	Parts []*SpecificationPart `protobuf:"bytes,181,rep,name=parts,proto3" json:"parts,omitempty"`
+	// For people.
+	Description string `protobuf:"bytes,500,opt,name=description,proto3" json:"description,omitempty"`
+	// The types of the fields that rules read, of steps and of metadata, sorted by name.
+	Data  []*DataField `protobuf:"bytes,501,rep,name=data,proto3" json:"data,omitempty"`
+	Rules []*Rule      `protobuf:"bytes,502,rep,name=rules,proto3" json:"rules,omitempty"`
+	// Sorted by state. For these states they replace transition_timeout.
+	Timeouts      []*StateTimeout `protobuf:"bytes,503,rep,name=timeouts,proto3" json:"timeouts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1347,6 +1510,593 @@ func (x *Specification) GetParts() []*SpecificationPart {
 	return nil
 }
 
+func (x *Specification) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *Specification) GetData() []*DataField {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *Specification) GetRules() []*Rule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *Specification) GetTimeouts() []*StateTimeout {
+	if x != nil {
+		return x.Timeouts
+	}
+	return nil
+}
+
+// DataField declares the type of a field.
+type DataField struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Type          DataType               `protobuf:"varint,2,opt,name=type,proto3,enum=spex.types.v1.DataType" json:"type,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DataField) Reset() {
+	*x = DataField{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DataField) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DataField) ProtoMessage() {}
+
+func (x *DataField) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DataField.ProtoReflect.Descriptor instead.
+func (*DataField) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DataField) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DataField) GetType() DataType {
+	if x != nil {
+		return x.Type
+	}
+	return DataType_DATA_TYPE_UNSPECIFIED
+}
+
+// StateTimeout is how long an instance may stay in a state, from the step that entered it.
+type StateTimeout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// Absent means for ever.
+	Timeout       *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateTimeout) Reset() {
+	*x = StateTimeout{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateTimeout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateTimeout) ProtoMessage() {}
+
+func (x *StateTimeout) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateTimeout.ProtoReflect.Descriptor instead.
+func (*StateTimeout) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *StateTimeout) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *StateTimeout) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+// Rule watches steps. It has either require, or expect and within.
+type Rule struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Description string                 `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	// The steps that must fulfil require, or that open a deadline.
+	Actions []string `protobuf:"bytes,3,rep,name=actions,proto3" json:"actions,omitempty"`
+	// An expression that must be true.
+	Require string `protobuf:"bytes,4,opt,name=require,proto3" json:"require,omitempty"`
+	// The actions that close the deadline.
+	Expect []string `protobuf:"bytes,5,rep,name=expect,proto3" json:"expect,omitempty"`
+	// A duration such as 5m, or an expression that gives one.
+	Within string `protobuf:"bytes,6,opt,name=within,proto3" json:"within,omitempty"`
+	// The fields for whose values totals and deadlines are kept apart.
+	Per []string `protobuf:"bytes,7,rep,name=per,proto3" json:"per,omitempty"`
+	// require or within in postfix order. The server sets it, and ignores what a client sends.
+	Program       []*Instruction `protobuf:"bytes,8,rep,name=program,proto3" json:"program,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rule) Reset() {
+	*x = Rule{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rule) ProtoMessage() {}
+
+func (x *Rule) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rule.ProtoReflect.Descriptor instead.
+func (*Rule) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Rule) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Rule) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *Rule) GetActions() []string {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+func (x *Rule) GetRequire() string {
+	if x != nil {
+		return x.Require
+	}
+	return ""
+}
+
+func (x *Rule) GetExpect() []string {
+	if x != nil {
+		return x.Expect
+	}
+	return nil
+}
+
+func (x *Rule) GetWithin() string {
+	if x != nil {
+		return x.Within
+	}
+	return ""
+}
+
+func (x *Rule) GetPer() []string {
+	if x != nil {
+		return x.Per
+	}
+	return nil
+}
+
+func (x *Rule) GetProgram() []*Instruction {
+	if x != nil {
+		return x.Program
+	}
+	return nil
+}
+
+// Instruction is an operand or operator of a compiled expression.
+type Instruction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An operand: "const", "data", "meta", "time", "count", "sum", "last" or "last_time". An operator with one operand: "has", "!",
+	// "neg" or "in". With two: "+", "-", "==", "!=", "<", "<=", ">", ">=", "&&" or "||".
+	Op string `protobuf:"bytes,1,opt,name=op,proto3" json:"op,omitempty"`
+	// The type of an operand, or of the list of "in".
+	Type   DataType `protobuf:"varint,2,opt,name=type,proto3,enum=spex.types.v1.DataType" json:"type,omitempty"`
+	Action string   `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
+	Field  string   `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
+	// The value of "const", or the list of "in", written as in the data of a step.
+	Literals      []string `protobuf:"bytes,5,rep,name=literals,proto3" json:"literals,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Instruction) Reset() {
+	*x = Instruction{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Instruction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Instruction) ProtoMessage() {}
+
+func (x *Instruction) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
+func (*Instruction) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Instruction) GetOp() string {
+	if x != nil {
+		return x.Op
+	}
+	return ""
+}
+
+func (x *Instruction) GetType() DataType {
+	if x != nil {
+		return x.Type
+	}
+	return DataType_DATA_TYPE_UNSPECIFIED
+}
+
+func (x *Instruction) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *Instruction) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *Instruction) GetLiterals() []string {
+	if x != nil {
+		return x.Literals
+	}
+	return nil
+}
+
+// Finding is what a rule, or the timeout of a state, found at a step.
+type Finding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// RULE_BROKEN, RULE_OVERDUE, RULE_UNCHECKED or TIMEOUT.
+	Kind ReportKind `protobuf:"varint,1,opt,name=kind,proto3,enum=spex.types.v1.ReportKind" json:"kind,omitempty"`
+	// Empty for TIMEOUT.
+	Rule string `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The step that was checked, or that opened the deadline.
+	Seq    uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
+	Action string `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
+	// The values of the fields of per. For TIMEOUT: the state.
+	Key []string `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`
+	// For RULE_BROKEN: the operands of the expression, from left to right, without constants.
+	Values []string `protobuf:"bytes,6,rep,name=values,proto3" json:"values,omitempty"`
+	// For RULE_OVERDUE and TIMEOUT: how long the step could take, and until when.
+	Within   *durationpb.Duration   `protobuf:"bytes,7,opt,name=within,proto3" json:"within,omitempty"`
+	Deadline *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	// A late step has shown that it was in time.
+	Withdrawn bool `protobuf:"varint,9,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	// For RULE_UNCHECKED: why. If a field is to blame: its name, the beginning of its text, and its step, which is 1 for metadata.
+	// For NO_STEP, field is the action.
+	Reason   UncheckedReason `protobuf:"varint,10,opt,name=reason,proto3,enum=spex.types.v1.UncheckedReason" json:"reason,omitempty"`
+	Field    string          `protobuf:"bytes,11,opt,name=field,proto3" json:"field,omitempty"`
+	Text     string          `protobuf:"bytes,12,opt,name=text,proto3" json:"text,omitempty"`
+	FieldSeq uint64          `protobuf:"varint,13,opt,name=field_seq,json=fieldSeq,proto3" json:"field_seq,omitempty"`
+	// The requests that the step had waited for in vain.
+	MissingCauses []string `protobuf:"bytes,14,rep,name=missing_causes,json=missingCauses,proto3" json:"missing_causes,omitempty"`
+	// All this in words. It is not stored.
+	Explanation   string `protobuf:"bytes,15,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Finding) Reset() {
+	*x = Finding{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Finding) ProtoMessage() {}
+
+func (x *Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Finding.ProtoReflect.Descriptor instead.
+func (*Finding) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Finding) GetKind() ReportKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ReportKind_REPORT_KIND_UNSPECIFIED
+}
+
+func (x *Finding) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Finding) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Finding) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *Finding) GetKey() []string {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Finding) GetValues() []string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *Finding) GetWithin() *durationpb.Duration {
+	if x != nil {
+		return x.Within
+	}
+	return nil
+}
+
+func (x *Finding) GetDeadline() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Deadline
+	}
+	return nil
+}
+
+func (x *Finding) GetWithdrawn() bool {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return false
+}
+
+func (x *Finding) GetReason() UncheckedReason {
+	if x != nil {
+		return x.Reason
+	}
+	return UncheckedReason_UNCHECKED_REASON_UNSPECIFIED
+}
+
+func (x *Finding) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *Finding) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Finding) GetFieldSeq() uint64 {
+	if x != nil {
+		return x.FieldSeq
+	}
+	return 0
+}
+
+func (x *Finding) GetMissingCauses() []string {
+	if x != nil {
+		return x.MissingCauses
+	}
+	return nil
+}
+
+func (x *Finding) GetExplanation() string {
+	if x != nil {
+		return x.Explanation
+	}
+	return ""
+}
+
+// RuleCounts says how often a rule was applied.
+type RuleCounts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Steps that fulfilled the rule, or closed its deadline in time.
+	Passed uint64 `protobuf:"varint,1,opt,name=passed,proto3" json:"passed,omitempty"`
+	Broken uint64 `protobuf:"varint,2,opt,name=broken,proto3" json:"broken,omitempty"`
+	// Deadlines that passed, and how many of these findings were withdrawn later.
+	Overdue   uint64 `protobuf:"varint,3,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	Withdrawn uint64 `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	Unchecked uint64 `protobuf:"varint,5,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
+	// When the rule was last broken or overdue, and last unchecked.
+	LastViolationTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_violation_time,json=lastViolationTime,proto3" json:"last_violation_time,omitempty"`
+	LastUncheckedTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=last_unchecked_time,json=lastUncheckedTime,proto3" json:"last_unchecked_time,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *RuleCounts) Reset() {
+	*x = RuleCounts{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RuleCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RuleCounts) ProtoMessage() {}
+
+func (x *RuleCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RuleCounts.ProtoReflect.Descriptor instead.
+func (*RuleCounts) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RuleCounts) GetPassed() uint64 {
+	if x != nil {
+		return x.Passed
+	}
+	return 0
+}
+
+func (x *RuleCounts) GetBroken() uint64 {
+	if x != nil {
+		return x.Broken
+	}
+	return 0
+}
+
+func (x *RuleCounts) GetOverdue() uint64 {
+	if x != nil {
+		return x.Overdue
+	}
+	return 0
+}
+
+func (x *RuleCounts) GetWithdrawn() uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
+func (x *RuleCounts) GetUnchecked() uint64 {
+	if x != nil {
+		return x.Unchecked
+	}
+	return 0
+}
+
+func (x *RuleCounts) GetLastViolationTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastViolationTime
+	}
+	return nil
+}
+
+func (x *RuleCounts) GetLastUncheckedTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastUncheckedTime
+	}
+	return nil
+}
+
 // SpecificationPart is one of several transition systems that run side by side. All
 // parts that have an action take it together.
 type SpecificationPart struct {
@@ -1361,7 +2111,7 @@ type SpecificationPart struct {
 
 func (x *SpecificationPart) Reset() {
 	*x = SpecificationPart{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1373,7 +2123,7 @@ func (x *SpecificationPart) String() string {
 func (*SpecificationPart) ProtoMessage() {}
 
 func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1386,7 +2136,7 @@ func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationPart.ProtoReflect.Descriptor instead.
 func (*SpecificationPart) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SpecificationPart) GetName() string {
@@ -1449,7 +2199,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[5]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1461,7 +2211,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[5]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1474,7 +2224,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Judgement) GetVerdict() Verdict {
@@ -1590,7 +2340,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +2352,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +2365,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Origin) GetSeq() uint64 {
@@ -1651,7 +2401,7 @@ type Consequences struct {
 
 func (x *Consequences) Reset() {
 	*x = Consequences{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +2413,7 @@ func (x *Consequences) String() string {
 func (*Consequences) ProtoMessage() {}
 
 func (x *Consequences) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +2426,7 @@ func (x *Consequences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequences.ProtoReflect.Descriptor instead.
 func (*Consequences) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Consequences) GetCount() uint64 {
@@ -1713,7 +2463,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +2475,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +2488,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -1799,7 +2549,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +2561,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +2574,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -1888,7 +2638,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +2650,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +2663,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -1979,7 +2729,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +2741,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +2754,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -2054,7 +2804,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2816,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2829,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -2117,7 +2867,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2879,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2892,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Grant) GetRole() Role {
@@ -2190,7 +2940,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2202,7 +2952,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2215,7 +2965,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -2297,12 +3047,13 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"Transition\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x0e\n" +
-	"\x02to\x18\x03 \x01(\tR\x02to\"\xc7\x02\n" +
+	"\x02to\x18\x03 \x01(\tR\x02to\"\xf8\x02\n" +
 	"\vErrorPolicy\x12X\n" +
 	"\x1adeviation_still_equivalent\x18\x01 \x01(\x0e2\x1a.spex.types.v1.ErrorActionR\x18deviationStillEquivalent\x12T\n" +
 	"\x18deviation_not_equivalent\x18\x02 \x01(\x0e2\x1a.spex.types.v1.ErrorActionR\x16deviationNotEquivalent\x12I\n" +
 	"\x12transition_timeout\x18\x03 \x01(\x0e2\x1a.spex.types.v1.ErrorActionR\x11transitionTimeout\x12=\n" +
-	"\fcoverage_gap\x18d \x01(\x0e2\x1a.spex.types.v1.ErrorActionR\vcoverageGap\"\xbd\x01\n" +
+	"\fcoverage_gap\x18d \x01(\x0e2\x1a.spex.types.v1.ErrorActionR\vcoverageGap\x12/\n" +
+	"\x04rule\x18\xf4\x03 \x01(\x0e2\x1a.spex.types.v1.ErrorActionR\x04rule\"\xbd\x01\n" +
 	"\x0ePrunableStates\x126\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\".spex.types.v1.PrunableStates.KindR\x04kind\x12\x16\n" +
 	"\x06states\x18\x02 \x03(\tR\x06states\"[\n" +
@@ -2311,7 +3062,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\tKIND_NONE\x10\x01\x12\f\n" +
 	"\bKIND_ALL\x10\x02\x12\x11\n" +
 	"\rKIND_TERMINAL\x10\x03\x12\r\n" +
-	"\tKIND_LIST\x10\x04\"\xf7\x05\n" +
+	"\tKIND_LIST\x10\x04\"\xaf\a\n" +
 	"\rSpecification\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
@@ -2326,7 +3077,58 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\vfirst_model\x18d \x01(\x0e2\x19.spex.types.v1.FirstModelR\n" +
 	"firstModel\x12?\n" +
 	"\rcause_timeout\x18\xb4\x01 \x01(\v2\x19.google.protobuf.DurationR\fcauseTimeout\x127\n" +
-	"\x05parts\x18\xb5\x01 \x03(\v2 .spex.types.v1.SpecificationPartR\x05parts\"\x89\x01\n" +
+	"\x05parts\x18\xb5\x01 \x03(\v2 .spex.types.v1.SpecificationPartR\x05parts\x12!\n" +
+	"\vdescription\x18\xf4\x03 \x01(\tR\vdescription\x12-\n" +
+	"\x04data\x18\xf5\x03 \x03(\v2\x18.spex.types.v1.DataFieldR\x04data\x12*\n" +
+	"\x05rules\x18\xf6\x03 \x03(\v2\x13.spex.types.v1.RuleR\x05rules\x128\n" +
+	"\btimeouts\x18\xf7\x03 \x03(\v2\x1b.spex.types.v1.StateTimeoutR\btimeouts\"L\n" +
+	"\tDataField\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\"Y\n" +
+	"\fStateTimeout\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x123\n" +
+	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"\xe8\x01\n" +
+	"\x04Rule\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
+	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x18\n" +
+	"\aactions\x18\x03 \x03(\tR\aactions\x12\x18\n" +
+	"\arequire\x18\x04 \x01(\tR\arequire\x12\x16\n" +
+	"\x06expect\x18\x05 \x03(\tR\x06expect\x12\x16\n" +
+	"\x06within\x18\x06 \x01(\tR\x06within\x12\x10\n" +
+	"\x03per\x18\a \x03(\tR\x03per\x124\n" +
+	"\aprogram\x18\b \x03(\v2\x1a.spex.types.v1.InstructionR\aprogram\"\x94\x01\n" +
+	"\vInstruction\x12\x0e\n" +
+	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x16\n" +
+	"\x06action\x18\x03 \x01(\tR\x06action\x12\x14\n" +
+	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xf1\x03\n" +
+	"\aFinding\x12-\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
+	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x16\n" +
+	"\x06action\x18\x04 \x01(\tR\x06action\x12\x10\n" +
+	"\x03key\x18\x05 \x03(\tR\x03key\x12\x16\n" +
+	"\x06values\x18\x06 \x03(\tR\x06values\x121\n" +
+	"\x06within\x18\a \x01(\v2\x19.google.protobuf.DurationR\x06within\x126\n" +
+	"\bdeadline\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x1c\n" +
+	"\twithdrawn\x18\t \x01(\bR\twithdrawn\x126\n" +
+	"\x06reason\x18\n" +
+	" \x01(\x0e2\x1e.spex.types.v1.UncheckedReasonR\x06reason\x12\x14\n" +
+	"\x05field\x18\v \x01(\tR\x05field\x12\x12\n" +
+	"\x04text\x18\f \x01(\tR\x04text\x12\x1b\n" +
+	"\tfield_seq\x18\r \x01(\x04R\bfieldSeq\x12%\n" +
+	"\x0emissing_causes\x18\x0e \x03(\tR\rmissingCauses\x12 \n" +
+	"\vexplanation\x18\x0f \x01(\tR\vexplanation\"\xaa\x02\n" +
+	"\n" +
+	"RuleCounts\x12\x16\n" +
+	"\x06passed\x18\x01 \x01(\x04R\x06passed\x12\x16\n" +
+	"\x06broken\x18\x02 \x01(\x04R\x06broken\x12\x18\n" +
+	"\aoverdue\x18\x03 \x01(\x04R\aoverdue\x12\x1c\n" +
+	"\twithdrawn\x18\x04 \x01(\x04R\twithdrawn\x12\x1c\n" +
+	"\tunchecked\x18\x05 \x01(\x04R\tunchecked\x12J\n" +
+	"\x13last_violation_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x11lastViolationTime\x12J\n" +
+	"\x13last_unchecked_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x11lastUncheckedTime\"\x89\x01\n" +
 	"\x11SpecificationPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
@@ -2424,7 +3226,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x11MODEL_MODE_ABSENT\x10\x01\x12\x17\n" +
 	"\x13MODEL_MODE_LEARNING\x10\x02\x12\x16\n" +
 	"\x12MODEL_MODE_SEALING\x10\x03\x12\x15\n" +
-	"\x11MODEL_MODE_SEALED\x10\x04*\xa2\x02\n" +
+	"\x11MODEL_MODE_SEALED\x10\x04*\x98\x03\n" +
 	"\n" +
 	"ReportKind\x12\x1b\n" +
 	"\x17REPORT_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
@@ -2433,6 +3235,10 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x19REPORT_KIND_RUN_VIOLATION\x10\x03\x12\x1f\n" +
 	"\x1bREPORT_KIND_JOINT_DEVIATION\x10\x04\x12\x19\n" +
 	"\x15REPORT_KIND_LOST_STEP\x10\x05\x12\x1b\n" +
+	"\x17REPORT_KIND_RULE_BROKEN\x10\x06\x12\x1c\n" +
+	"\x18REPORT_KIND_RULE_OVERDUE\x10\a\x12\x1e\n" +
+	"\x1aREPORT_KIND_RULE_UNCHECKED\x10\b\x12\x19\n" +
+	"\x15REPORT_KIND_WITHDRAWN\x10\t\x12\x1b\n" +
 	"\x17REPORT_KIND_INITIALISED\x10\x10\x12\x17\n" +
 	"\x13REPORT_KIND_DELETED\x10\x11\x12\x16\n" +
 	"\x12REPORT_KIND_PRUNED\x10\x12\x12\x1a\n" +
@@ -2460,7 +3266,22 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x0eOnMissingModel\x12 \n" +
 	"\x1cON_MISSING_MODEL_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16ON_MISSING_MODEL_LEARN\x10\x01\x12\x1b\n" +
-	"\x17ON_MISSING_MODEL_REJECT\x10\x02*\xc3\x01\n" +
+	"\x17ON_MISSING_MODEL_REJECT\x10\x02*\x8f\x01\n" +
+	"\bDataType\x12\x19\n" +
+	"\x15DATA_TYPE_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eDATA_TYPE_TEXT\x10\x01\x12\x14\n" +
+	"\x10DATA_TYPE_NUMBER\x10\x02\x12\x12\n" +
+	"\x0eDATA_TYPE_TIME\x10\x03\x12\x16\n" +
+	"\x12DATA_TYPE_DURATION\x10\x04\x12\x12\n" +
+	"\x0eDATA_TYPE_BOOL\x10\x05*\xea\x01\n" +
+	"\x0fUncheckedReason\x12 \n" +
+	"\x1cUNCHECKED_REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
+	"\x18UNCHECKED_REASON_MISSING\x10\x01\x12\x1e\n" +
+	"\x1aUNCHECKED_REASON_MALFORMED\x10\x02\x12\x1d\n" +
+	"\x19UNCHECKED_REASON_OVERFLOW\x10\x03\x12\x1c\n" +
+	"\x18UNCHECKED_REASON_NO_STEP\x10\x04\x12\x1e\n" +
+	"\x1aUNCHECKED_REASON_NO_TOTALS\x10\x05\x12\x1a\n" +
+	"\x16UNCHECKED_REASON_LIMIT\x10\x06*\xc3\x01\n" +
 	"\n" +
 	"LossReason\x12\x1b\n" +
 	"\x17LOSS_REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
@@ -2548,8 +3369,8 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 	return file_spex_types_v1_types_proto_rawDescData
 }
 
-var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 16)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -2558,66 +3379,88 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(ErrorAction)(0),              // 4: spex.types.v1.ErrorAction
 	(FirstModel)(0),               // 5: spex.types.v1.FirstModel
 	(OnMissingModel)(0),           // 6: spex.types.v1.OnMissingModel
-	(LossReason)(0),               // 7: spex.types.v1.LossReason
-	(RunViolationKind)(0),         // 8: spex.types.v1.RunViolationKind
-	(Reason)(0),                   // 9: spex.types.v1.Reason
-	(SpaceLevel)(0),               // 10: spex.types.v1.SpaceLevel
-	(MemoryLevel)(0),              // 11: spex.types.v1.MemoryLevel
-	(Role)(0),                     // 12: spex.types.v1.Role
-	(PrunableStates_Kind)(0),      // 13: spex.types.v1.PrunableStates.Kind
-	(*Transition)(nil),            // 14: spex.types.v1.Transition
-	(*ErrorPolicy)(nil),           // 15: spex.types.v1.ErrorPolicy
-	(*PrunableStates)(nil),        // 16: spex.types.v1.PrunableStates
-	(*Specification)(nil),         // 17: spex.types.v1.Specification
-	(*SpecificationPart)(nil),     // 18: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 19: spex.types.v1.Judgement
-	(*Origin)(nil),                // 20: spex.types.v1.Origin
-	(*Consequences)(nil),          // 21: spex.types.v1.Consequences
-	(*RunViolation)(nil),          // 22: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 23: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 24: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 25: spex.types.v1.Space
-	(*Memory)(nil),                // 26: spex.types.v1.Memory
-	(*Grant)(nil),                 // 27: spex.types.v1.Grant
-	(*Notifications)(nil),         // 28: spex.types.v1.Notifications
-	(*durationpb.Duration)(nil),   // 29: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+	(DataType)(0),                 // 7: spex.types.v1.DataType
+	(UncheckedReason)(0),          // 8: spex.types.v1.UncheckedReason
+	(LossReason)(0),               // 9: spex.types.v1.LossReason
+	(RunViolationKind)(0),         // 10: spex.types.v1.RunViolationKind
+	(Reason)(0),                   // 11: spex.types.v1.Reason
+	(SpaceLevel)(0),               // 12: spex.types.v1.SpaceLevel
+	(MemoryLevel)(0),              // 13: spex.types.v1.MemoryLevel
+	(Role)(0),                     // 14: spex.types.v1.Role
+	(PrunableStates_Kind)(0),      // 15: spex.types.v1.PrunableStates.Kind
+	(*Transition)(nil),            // 16: spex.types.v1.Transition
+	(*ErrorPolicy)(nil),           // 17: spex.types.v1.ErrorPolicy
+	(*PrunableStates)(nil),        // 18: spex.types.v1.PrunableStates
+	(*Specification)(nil),         // 19: spex.types.v1.Specification
+	(*DataField)(nil),             // 20: spex.types.v1.DataField
+	(*StateTimeout)(nil),          // 21: spex.types.v1.StateTimeout
+	(*Rule)(nil),                  // 22: spex.types.v1.Rule
+	(*Instruction)(nil),           // 23: spex.types.v1.Instruction
+	(*Finding)(nil),               // 24: spex.types.v1.Finding
+	(*RuleCounts)(nil),            // 25: spex.types.v1.RuleCounts
+	(*SpecificationPart)(nil),     // 26: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 27: spex.types.v1.Judgement
+	(*Origin)(nil),                // 28: spex.types.v1.Origin
+	(*Consequences)(nil),          // 29: spex.types.v1.Consequences
+	(*RunViolation)(nil),          // 30: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 31: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 32: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 33: spex.types.v1.Space
+	(*Memory)(nil),                // 34: spex.types.v1.Memory
+	(*Grant)(nil),                 // 35: spex.types.v1.Grant
+	(*Notifications)(nil),         // 36: spex.types.v1.Notifications
+	(*durationpb.Duration)(nil),   // 37: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
 	4,  // 1: spex.types.v1.ErrorPolicy.deviation_not_equivalent:type_name -> spex.types.v1.ErrorAction
 	4,  // 2: spex.types.v1.ErrorPolicy.transition_timeout:type_name -> spex.types.v1.ErrorAction
 	4,  // 3: spex.types.v1.ErrorPolicy.coverage_gap:type_name -> spex.types.v1.ErrorAction
-	13, // 4: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
-	14, // 5: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	29, // 6: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	29, // 7: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
-	16, // 8: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
-	6,  // 9: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
-	15, // 10: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	5,  // 11: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	29, // 12: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	18, // 13: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
-	14, // 14: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	0,  // 15: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 16: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	14, // 17: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	14, // 18: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	8,  // 19: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 20: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	14, // 21: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	9,  // 22: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	10, // 23: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	11, // 24: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	12, // 25: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	30, // 26: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	30, // 27: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	30, // 28: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
+	15, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
+	16, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
+	37, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	37, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	18, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
+	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
+	17, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
+	37, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	26, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	20, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
+	22, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
+	21, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
+	7,  // 18: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
+	37, // 19: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	23, // 20: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
+	7,  // 21: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
+	2,  // 22: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
+	37, // 23: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	38, // 24: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	8,  // 25: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
+	38, // 26: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	38, // 27: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	16, // 28: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	0,  // 29: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 30: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	16, // 31: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	16, // 32: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	10, // 33: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 34: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	16, // 35: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	11, // 36: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	12, // 37: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	13, // 38: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	14, // 39: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	38, // 40: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	38, // 41: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	38, // 42: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	43, // [43:43] is the sub-list for method output_type
+	43, // [43:43] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -2630,8 +3473,8 @@ func file_spex_types_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
-			NumEnums:      14,
-			NumMessages:   15,
+			NumEnums:      16,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

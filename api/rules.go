@@ -1,0 +1,128 @@
+package api
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// maxExpected bounds the deadlines in the description of an instance.
+	maxExpected = 16
+	// maxRuleOccurrenceBytes bounds the occurrences of all rules in a response.
+	maxRuleOccurrenceBytes = 512 << 10
+)
+
+func needsRules(c fsm.Cluster, what string) error {
+	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "%s. That needs feature level %d, and the cluster has level %d: upgrade all nodes first", what, fsm.LevelRules, c.FeatureLevel)
+}
+
+// CheckClock refuses an instance with an event clock if the feature level of the cluster is too low.
+func CheckClock(c fsm.Cluster, r *spexv1.InitInstanceRequest) error {
+	if r.GetEventClock() && c.FeatureLevel < fsm.LevelRules {
+		return needsRules(c, "the request has event_clock")
+	}
+	return nil
+}
+
+// ruleKey names a rule of a namespace.
+type ruleKey struct {
+	spec    string
+	version uint64
+	name    string
+}
+
+func ruleKeyOf(r *spexv1.RuleInfo) ruleKey {
+	return ruleKey{r.GetSpec(), r.GetSpecVersion(), r.GetRule().GetName()}
+}
+
+// Rules returns what one shard has of the rules that a request asks for.
+func Rules(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1.RuleInfo {
+	known := map[ruleKey]*spexv1.RuleInfo{}
+	for _, v := range machine.Rules(req.GetNamespace(), req.GetSpec()) {
+		if req.GetTransition() == nil && cmp.Or(req.GetSpecVersion(), v.Spec.Version) == v.Spec.Version && cmp.Or(req.GetRule(), v.Rule.Name) == v.Rule.Name {
+			r := &spexv1.RuleInfo{Spec: v.Spec.Name, SpecVersion: v.Spec.Version, Rule: proto.CloneOf(v.Rule), Counts: v.Counts}
+			r.Rule.Program, known[ruleKeyOf(r)] = nil, r
+		}
+	}
+	if len(known) > 0 {
+		addFindings(machine, req, known)
+	}
+	return sortedRules(known, req)
+}
+
+// quota counts the occurrences of a rule that a response has: violations, and unchecked steps.
+type quota map[bool]uint32
+
+func (q quota) admits(f *typesv1.Finding, req *spexv1.ListDeviationsRequest) bool {
+	unchecked := f.GetKind() == rules.Unchecked
+	q[unchecked]++
+	return q[unchecked] <= max(req.GetOccurrences(), 1)
+}
+
+// addFindings adds to rules what the reports of the shard say about them.
+func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known map[ruleKey]*spexv1.RuleInfo) {
+	type deadline struct {
+		rule string
+		step fsm.StepRef
+	}
+	filter := fsm.ReportFilter{
+		Namespace: req.GetNamespace(), Backward: true, Kinds: []typesv1.ReportKind{rules.Broken, rules.Overdue, rules.Unchecked, typesv1.ReportKind_REPORT_KIND_WITHDRAWN},
+	}
+	quotas, withdrawn := map[*spexv1.RuleInfo]quota{}, map[deadline]bool{}
+	for _, info := range known {
+		quotas[info] = quota{}
+	}
+	for before, more := uint64(0), true; more; {
+		page := machine.Reports(before, filter, occurrencePage)
+		for _, r := range page.Reports {
+			f := r.GetFinding()
+			info, d := known[ruleKey{r.GetSpec().GetName(), r.GetSpec().GetVersion(), f.GetRule()}], deadline{f.GetRule(), fsm.StepRefOf(r.GetStep())}
+			if f.GetWithdrawn() {
+				withdrawn[d] = true
+			} else if info != nil && !withdrawn[d] && quotas[info].admits(f, req) {
+				info.Occurrences = append(info.Occurrences, &spexv1.RuleOccurrence{Instance: d.step.ID, Time: timestampOf(r.GetTime()), Finding: machine.Finding(r)})
+			}
+		}
+		before, more = page.Through, page.More
+	}
+}
+
+// MergeRules adds up what several shards have of the rules that a request asks for.
+func MergeRules(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest) []*spexv1.RuleInfo {
+	known := map[ruleKey]*spexv1.RuleInfo{}
+	for _, answer := range answers {
+		for _, r := range answer.GetRules() {
+			old := known[ruleKeyOf(r)]
+			r.Counts, r.Occurrences = rules.Sum(r.GetCounts(), old.GetCounts()), append(r.Occurrences, old.GetOccurrences()...)
+			known[ruleKeyOf(r)] = r
+		}
+	}
+	return sortedRules(known, req)
+}
+
+// sortedRules lists rules, each with its newest occurrences.
+func sortedRules(known map[ruleKey]*spexv1.RuleInfo, req *spexv1.ListDeviationsRequest) []*spexv1.RuleInfo {
+	list := slices.SortedFunc(maps.Values(known), func(a, b *spexv1.RuleInfo) int {
+		return cmp.Or(cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.SpecVersion, b.SpecVersion), cmp.Compare(a.Rule.GetName(), b.Rule.GetName()))
+	})
+	for _, r := range list {
+		slices.SortStableFunc(r.Occurrences, func(a, b *spexv1.RuleOccurrence) int { return b.Time.AsTime().Compare(a.Time.AsTime()) })
+		q, room := quota{}, maxRuleOccurrenceBytes/len(list)
+		r.Occurrences = slices.DeleteFunc(r.Occurrences, func(o *spexv1.RuleOccurrence) bool {
+			if room < 0 || !q.admits(o.Finding, req) {
+				return true
+			}
+			room -= proto.Size(o)
+			return false
+		})
+	}
+	return list
+}

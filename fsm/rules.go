@@ -1,0 +1,128 @@
+package fsm
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// checkRules applies rules and timeouts of states to the step that was just added to an instance.
+func (s *Shard) checkRules(p *specState, key Key, in *instance, req *request) {
+	t := in.history.at(in.seq).t
+	st := rules.Step{
+		Seq: in.seq, From: t.From, Action: t.Action, To: t.To, Now: s.now, Arrived: req.arrived, EventTime: req.eventTime,
+		Data: req.data, Meta: in.meta, MissingCauses: req.missing,
+	}
+	replayed := in.rules.GetEventClock()
+	if replayed && s.counts(p, timeoutDeadline, t.To) {
+		st.Idle = p.rules.timeout
+	}
+	s.takeResult(p, key, in, p.ruleSet.Check(in.rules, &st))
+	if replayed && req.quietUntil != 0 {
+		s.takeResult(p, key, in, p.ruleSet.Expire(in.rules, req.quietUntil))
+	}
+}
+
+// expireRules reports the deadlines of rules and states that have passed, and returns the changed record.
+func (s *Shard) expireRules(rec *record) *record {
+	rec = s.records.own(rec)
+	p := s.spec(rec.spec)
+	s.unschedule(rec.key, rec.live)
+	s.takeResult(p, rec.key, rec.live, p.ruleSet.Expire(rec.live.rules, s.now))
+	s.schedule(rec.key, rec.live)
+	s.put(rec)
+	return rec
+}
+
+// takeResult stores, counts and reports what rules found.
+func (s *Shard) takeResult(p *specState, key Key, in *instance, res rules.Result) {
+	reported := in.rules.GetUnchecked()
+	in.rules = res.State
+	for passed := res.Passed; passed != 0; passed &= passed - 1 {
+		p.ruleCounts[bits.TrailingZeros64(passed)].Passed++
+	}
+	for _, f := range res.Findings {
+		i := p.ruleSet.Index(f.Rule)
+		if i >= 0 {
+			rules.Count(p.ruleCounts[i], f, time.Unix(0, s.now))
+		} else if !f.Withdrawn {
+			s.activityOf(p.key).Timeouts++
+		}
+		if in.keep(f); f.Kind != rules.Unchecked || reported&(1<<i) == 0 {
+			s.reportFinding(p, key, in, f)
+		}
+	}
+}
+
+// keep puts a finding into the history, if that still has its step. A withdrawn one replaces the first.
+func (in *instance) keep(f *typesv1.Finding) {
+	if f.Kind == rules.Broken {
+		in.worst = conformance.Forbidden
+	}
+	if !in.history.has(f.Seq) {
+		return
+	}
+	st := *in.history.at(f.Seq)
+	others := slices.DeleteFunc(slices.Clone(st.findings.List()), func(o *typesv1.Finding) bool { return o.Kind == f.Kind && o.Rule == f.Rule })
+	if st.findings = findingsOf(append(others, f)); f.Kind == rules.Timeout {
+		st.timedOut = !f.Withdrawn
+	}
+	in.history.set(f.Seq, st)
+}
+
+func (s *Shard) reportFinding(p *specState, key Key, in *instance, f *typesv1.Finding) {
+	r := &statev1.ReportRecord{Kind: f.Kind, Spec: p.key.Proto(), Step: StepRef{Key: key, Incarnation: in.incarnation, Seq: f.Seq}.Proto(), State: in.state, Finding: f}
+	if in.history.has(f.Seq) {
+		st := in.history.at(f.Seq)
+		r.Transition, r.EventTime, r.Data = transitionProto(*st.t), st.eventTime, string(st.data)
+	}
+	if f.Deadline != nil {
+		r.Deadline = f.Deadline.AsTime().UnixNano()
+	}
+	if f.Kind == rules.Timeout {
+		r.State = strings.Join(f.Key, "") // a late step may have left it
+	}
+	switch policy := p.definition.GetErrorPolicy(); {
+	case f.Withdrawn:
+		r.Kind = typesv1.ReportKind_REPORT_KIND_WITHDRAWN
+	case f.Kind == rules.Timeout:
+		r.Rejected = rejectsTimeout(policy)
+	case f.Kind != rules.Unchecked:
+		r.Rejected = rejectsRule(policy)
+	}
+	s.reports.SeparateTimeouts()
+	s.report(r)
+}
+
+// rejectsRule applies the error policy, which rejects by default.
+func rejectsRule(p *typesv1.ErrorPolicy) bool {
+	return p.GetRule() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
+}
+
+// withdrawTimeout withdraws the transition timeout of an instance if the step that is about to be added was in time.
+func (s *Shard) withdrawTimeout(p *specState, key Key, in *instance, req *request) {
+	if s.level < LevelRules || in.timedOut != in.seq || !in.history.has(in.seq) || req.eventTime == 0 {
+		return
+	}
+	last, within := in.history.at(in.seq), time.Duration(p.rules.timeout)
+	if time.Unix(0, req.eventTime).Sub(time.Unix(0, cmp.Or(last.eventTime, last.time))) > within {
+		return
+	}
+	f := &typesv1.Finding{
+		Kind: rules.Timeout, Seq: in.seq, Action: last.t.Action, Key: []string{in.state}, Withdrawn: true,
+		Within: durationpb.New(within), Deadline: timestamppb.New(time.Unix(0, last.time).Add(within)),
+	}
+	in.timedOut = 0
+	in.keep(f)
+	s.reportFinding(p, key, in, f)
+}

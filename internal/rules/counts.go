@@ -1,0 +1,49 @@
+package rules
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Count adds a finding to the counts of its rule.
+func Count(c *typesv1.RuleCounts, f *typesv1.Finding, now time.Time) {
+	switch {
+	case f.Withdrawn:
+		c.Withdrawn++
+	case f.Kind == Unchecked:
+		c.Unchecked, c.LastUncheckedTime = c.Unchecked+1, timestamppb.New(now)
+	case f.Kind == Broken:
+		c.Broken, c.LastViolationTime = c.Broken+1, timestamppb.New(now)
+	default:
+		c.Overdue, c.LastViolationTime = c.Overdue+1, timestamppb.New(now)
+	}
+}
+
+// Sum returns new counts with those of two shards, each of which may be nil.
+func Sum(a, b *typesv1.RuleCounts) *typesv1.RuleCounts {
+	later := func(a, b *timestamppb.Timestamp) *timestamppb.Timestamp {
+		if b.AsTime().After(a.AsTime()) {
+			return b
+		}
+		return a
+	}
+	return &typesv1.RuleCounts{
+		Passed: a.GetPassed() + b.GetPassed(), Broken: a.GetBroken() + b.GetBroken(), Overdue: a.GetOverdue() + b.GetOverdue(),
+		Withdrawn: a.GetWithdrawn() + b.GetWithdrawn(), Unchecked: a.GetUnchecked() + b.GetUnchecked(),
+		LastViolationTime: later(a.GetLastViolationTime(), b.GetLastViolationTime()), LastUncheckedTime: later(a.GetLastUncheckedTime(), b.GetLastUncheckedTime()),
+	}
+}
+
+// SumAll is Sum for the counts of all rules of a version.
+func SumAll(a, b []*typesv1.RuleCounts) []*typesv1.RuleCounts {
+	sum := make([]*typesv1.RuleCounts, max(len(a), len(b)))
+	for _, list := range [][]*typesv1.RuleCounts{a, b} {
+		for i, c := range list {
+			sum[i] = Sum(sum[i], c)
+		}
+	}
+	return sum
+}

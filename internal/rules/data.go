@@ -1,0 +1,72 @@
+package rules
+
+import (
+	"maps"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/spexio/spex/spec"
+)
+
+// Data has the fields of a step: names and values in turn, sorted by name, as a list of texts. Unlike a map, it is one
+// allocation, and the same on every replica.
+type Data string
+
+// DataOf encodes fields that spec.CheckData accepts.
+func DataOf(fields map[string]string) Data {
+	if len(fields) == 0 {
+		return ""
+	}
+	names := slices.AppendSeq(make([]string, 0, spec.MaxDataFields), maps.Keys(fields))
+	slices.Sort(names)
+	b := make([]byte, 0, 128)
+	for _, name := range names {
+		b = appendText(appendText(b, name), fields[name])
+	}
+	return Data(b)
+}
+
+// Map is the inverse of DataOf. It returns nil without fields.
+func (d Data) Map() map[string]string {
+	if d == "" {
+		return nil
+	}
+	fields := map[string]string{}
+	for rest := texts(d); rest != ""; {
+		name := rest.next()
+		fields[name] = rest.next()
+	}
+	return fields
+}
+
+func (d Data) get(field string) (text string, ok bool) {
+	for rest := texts(d); rest != ""; {
+		if name, text := rest.next(), rest.next(); name == field {
+			return text, true
+		}
+	}
+	return "", false
+}
+
+// texts is a list of texts below 55,296 bytes. Each follows its length, which is written as a character, so that the list is
+// valid UTF-8.
+type texts string
+
+func appendText(b []byte, s string) []byte { return append(utf8.AppendRune(b, rune(len(s))), s...) }
+
+// next removes the first text and returns it.
+func (t *texts) next() string {
+	n, size := utf8.DecodeRuneInString(string(*t))
+	end := min(size+int(n), len(*t))
+	first := (*t)[size:end]
+	*t = (*t)[end:]
+	return string(first)
+}
+
+// Key returns the values of the key of a deadline.
+func Key(key string) (values []string) {
+	for rest := texts(key); rest != ""; {
+		values = append(values, rest.next())
+	}
+	return values
+}

@@ -1,0 +1,160 @@
+package rules
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// StateTimeout is the rule of the deadline that limits the stay in a state.
+const StateTimeout = -1
+
+// Times reports whether the Set decides when an instance in a state times out.
+func (s *Set) Times(state *statev1.RuleState, name string) bool {
+	_, listed := s.timeouts[name]
+	return listed || state.GetEventClock()
+}
+
+// Next returns the earliest deadline that the clock can make pass.
+func Next(state *statev1.RuleState) (due int64, ok bool) {
+	for _, d := range state.GetDeadlines() {
+		if !d.Overdue && !state.EventClock && (!ok || d.Due < due) {
+			due, ok = d.Due, true
+		}
+	}
+	return due, ok
+}
+
+// Expire finds the deadlines before now, which is an event time for an instance with that clock.
+func (s *Set) Expire(state *statev1.RuleState, now int64) Result {
+	c := s.begin(state, nil)
+	c.expire(now)
+	return Result{State: c.state, Findings: c.findings}
+}
+
+// clock returns the time of the step by the clock of its instance, or the earliest time if it has none.
+func (c *check) clock() int64 {
+	if c.state.EventClock {
+		return cmp.Or(c.EventTime, math.MinInt64)
+	}
+	return c.Now
+}
+
+func (c *check) expire(now int64) {
+	shared := true
+	for i, d := range c.state.Deadlines {
+		if d.Overdue || d.Due >= now {
+			continue
+		}
+		if shared {
+			c.state.Deadlines, shared = slices.Clone(c.state.Deadlines), false
+		}
+		c.findLate(d)
+		c.state.Deadlines[i] = proto.CloneOf(d)
+		c.state.Deadlines[i].Overdue = true
+	}
+}
+
+// findLate adds the finding about a deadline.
+func (c *check) findLate(d *statev1.RuleDeadline) *typesv1.Finding {
+	f := &typesv1.Finding{
+		Kind: Timeout, Seq: d.Seq, Action: d.Action, Key: Key(d.Key),
+		Within: durationpb.New(time.Duration(d.Within)), Deadline: timestamppb.New(time.Unix(0, d.Due)),
+	}
+	if uint(d.Rule) < uint(len(c.set.rules)) {
+		f.Kind, f.Rule, f.Key = Overdue, c.set.rules[d.Rule].Name, shortKey(d.Key)
+	}
+	c.findings = append(c.findings, f)
+	return f
+}
+
+// inTime reports whether the step arrived by a deadline, or happened by then. Without any time, it is not known to be late.
+func (c *check) inTime(d *statev1.RuleDeadline) bool {
+	if c.state.EventClock && c.EventTime == 0 {
+		return !d.Overdue
+	}
+	return !c.state.EventClock && c.Arrived <= d.Due || c.EventTime != 0 && c.EventTime <= d.EventDue
+}
+
+func (c *check) deadline(rule int, key string) int {
+	return slices.IndexFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool { return int(d.Rule) == rule && d.Key == key })
+}
+
+// close ends the deadline of a rule and key, if there is one.
+func (c *check) close(rule int, key string) {
+	i := c.deadline(rule, key)
+	if i < 0 {
+		return
+	}
+	d, bit := c.state.Deadlines[i], uint64(1)<<uint(rule) // 0 for StateTimeout
+	c.state.Deadlines = slices.Concat(c.state.Deadlines[:i], c.state.Deadlines[i+1:])
+	met := c.inTime(d)
+	if met {
+		c.passed |= bit
+	} else {
+		c.state.Late |= bit
+	}
+	if met == d.Overdue { // it was reported and is met, or is missed and was not reported yet
+		c.findLate(d).Withdrawn = met
+	}
+}
+
+// abandon drops the deadlines of a rule that a step without a key may have met.
+func (c *check) abandon(r *rule) {
+	c.state.Deadlines = slices.DeleteFunc(slices.Clone(c.state.Deadlines), func(d *statev1.RuleDeadline) bool {
+		return int(d.Rule) == r.index && !d.Overdue && c.inTime(d)
+	})
+}
+
+// open begins a deadline, unless the step is a retry within one. It returns why it cannot, or nil.
+func (c *check) open(rule int, key string, within value) *cause {
+	if i := c.deadline(rule, key); i >= 0 && c.inTime(c.state.Deadlines[i]) {
+		return nil
+	}
+	c.close(rule, key)
+	keys, size := 0, len(key)
+	for _, d := range c.state.Deadlines {
+		if d.Rule != StateTimeout {
+			keys, size = keys+min(len(d.Key), 1), size+len(d.Key)
+		}
+	}
+	switch {
+	case within.unknown != nil:
+		return within.unknown
+	case c.state.EventClock && c.EventTime == 0:
+		return &cause{reason: missing, field: "event_time", seq: c.Seq}
+	case rule != StateTimeout && key != "" && (keys >= spec.MaxKeys || size > spec.MaxTotalsBytes):
+		return &cause{reason: overLimit}
+	}
+	c.state.Deadlines = append(slices.Clip(c.state.Deadlines), &statev1.RuleDeadline{
+		Rule: int32(rule), Key: key, Seq: c.Seq, Action: c.Action, Within: within.n.clamped(),
+		Due: within.n.plus(numberOf(c.clock())).clamped(), EventDue: within.n.plus(numberOf(c.time())).clamped(),
+	})
+	return nil
+}
+
+// timeState ends the stay in the state that the step leaves, and begins the next.
+func (c *check) timeState() {
+	if len(c.set.timeouts) == 0 && !c.state.EventClock {
+		return
+	}
+	from := string(appendText(nil, c.From))
+	limit, listed := c.set.timeouts[c.To]
+	if !listed {
+		limit = c.Idle
+	} else if c.From == c.To && c.deadline(StateTimeout, from) >= 0 {
+		return
+	}
+	if c.close(StateTimeout, from); limit > 0 {
+		c.open(StateTimeout, string(appendText(nil, c.To)), value{n: numberOf(limit)})
+	}
+}

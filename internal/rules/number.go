@@ -1,0 +1,134 @@
+package rules
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"math/bits"
+	"strconv"
+	"strings"
+)
+
+// number is a signed integer of 128 bits. It counts 10^-18 for a decimal, and nanoseconds for a time or a duration.
+type number struct {
+	hi int64
+	lo uint64
+}
+
+const (
+	wholeDigits, fractionDigits = 20, 18
+	// unit is the decimal 1.
+	unit = 1e18
+)
+
+// tooLarge is the lowest number with too many digits.
+var tooLarge = number{lo: 1e19}.times(1e19)
+
+func numberOf(n int64) number { return number{n >> 63, uint64(n)} }
+
+func (a number) compare(b number) int {
+	return cmp.Or(cmp.Compare(a.hi, b.hi), cmp.Compare(a.lo, b.lo))
+}
+
+// plus and times wrap around.
+func (a number) plus(b number) number {
+	lo, carry := bits.Add64(a.lo, b.lo, 0)
+	return number{a.hi + b.hi + int64(carry), lo}
+}
+
+func (a number) times(n uint64) number {
+	hi, lo := bits.Mul64(a.lo, n)
+	return number{int64(uint64(a.hi)*n + hi), lo}
+}
+
+func (a number) negated() number { return number{^a.hi, ^a.lo}.plus(number{lo: 1}) }
+
+// fits reports whether a has few enough digits. A sum of two that fit does not fit if it has wrapped around.
+func (a number) fits() bool { return a.compare(tooLarge) < 0 && a.compare(tooLarge.negated()) > 0 }
+
+// divided returns the quotient and the remainder of a number that is not negative.
+func (a number) divided(n uint64) (number, uint64) {
+	lo, rest := bits.Div64(uint64(a.hi)%n, a.lo, n)
+	return number{int64(uint64(a.hi) / n), lo}, rest
+}
+
+// clamped returns the nearest int64.
+func (a number) clamped() int64 {
+	if a.hi == int64(a.lo)>>63 {
+		return int64(a.lo)
+	}
+	return a.hi>>63 ^ math.MaxInt64
+}
+
+// cutSign removes a sign from the beginning of s.
+func cutSign(s string) (rest string, negative bool) {
+	if s != "" && (s[0] == '-' || s[0] == '+') {
+		return s[1:], s[0] == '-'
+	}
+	return s, false
+}
+
+// cutDigits removes the digits from the beginning of s.
+func cutDigits(s string) (digits, rest string) {
+	n := 0
+	for n < len(s) && s[n]-'0' <= 9 {
+		n++
+	}
+	return s[:n], s[n:]
+}
+
+// cutDecimal removes digits with at most one point from the beginning of s.
+func cutDecimal(s string) (whole, fraction, rest string) {
+	if whole, rest = cutDigits(s); rest != "" && rest[0] == '.' {
+		fraction, rest = cutDigits(rest[1:])
+	}
+	return whole, fraction, rest
+}
+
+// parseNumber reads a decimal such as -12.50 or 1e3. It never rounds.
+func parseNumber(s string) (n number, ok bool) {
+	s, negative := cutSign(s)
+	whole, fraction, rest := cutDecimal(s)
+	var exponent int64
+	if rest != "" {
+		var err error
+		if exponent, err = strconv.ParseInt(rest[1:], 10, 16); err != nil || rest[0] != 'e' && rest[0] != 'E' {
+			return n, false
+		}
+	}
+	if n, ok = scaled(whole, fraction, int(exponent)+fractionDigits); negative {
+		n = n.negated()
+	}
+	return n, ok
+}
+
+// scaled returns whole.fraction times 10^shift, if that is an integer that fits.
+func scaled(whole, fraction string, shift int) (n number, ok bool) {
+	place := len(whole) + shift // how many digits of the result are still to come
+	for _, digits := range [...]string{whole, fraction} {
+		for i := range len(digits) {
+			if place > 0 && place <= wholeDigits+fractionDigits {
+				n = n.times(10).plus(number{lo: uint64(digits[i] - '0')})
+			} else if digits[i] != '0' {
+				return n, false
+			}
+			place--
+		}
+	}
+	for range min(place, wholeDigits+fractionDigits) {
+		n = n.times(10)
+	}
+	return n, whole != "" || fraction != ""
+}
+
+// decimal writes a number in its shortest form.
+func (a number) decimal() string {
+	sign := ""
+	if a.hi < 0 {
+		sign, a = "-", a.negated()
+	}
+	a, fraction := a.divided(unit)
+	high, low := a.divided(unit)
+	whole := cmp.Or(strings.TrimLeft(fmt.Sprintf("%d%018d", high.lo, low), "0"), "0")
+	return sign + whole + strings.TrimSuffix(strings.TrimRight(fmt.Sprintf(".%018d", fraction), "0"), ".")
+}

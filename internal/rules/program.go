@@ -1,0 +1,158 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// program is an expression in postfix order. It has no jumps, so its cost is bounded by its length.
+type program struct {
+	code []instruction
+	// totals has each distinct operand that depends on earlier steps.
+	totals []*typesv1.Instruction
+}
+
+type instruction struct {
+	*typesv1.Instruction
+	// operands is how many values it takes from the stack.
+	operands int
+	values   []value // the literals
+	// total is the place of the operand in program.totals.
+	total int
+}
+
+// operandCounts has every operator; see typesv1.Instruction.
+var operandCounts = map[string]int{
+	"has": 1, "!": 1, "neg": 1, "in": 1, "+": 2, "-": 2, "==": 2, "!=": 2, "<": 2, "<=": 2, ">": 2, ">=": 2, "&&": 2, "||": 2,
+}
+
+// load prepares stored instructions. If no compiler can have made them, the result of the program is always unknown.
+func load(code []*typesv1.Instruction) (p program) {
+	depth := 0
+	for _, c := range code {
+		in := instruction{Instruction: c, operands: operandCounts[c.GetOp()]}
+		valid := in.operands > 0 && in.operands <= depth
+		switch c.GetOp() {
+		case "const":
+			valid = len(c.Literals) == 1
+		case "data", "meta", "time":
+			valid = true
+		case "count", "sum", "last", "last_time":
+			if in.total, valid = slices.IndexFunc(p.totals, func(t *typesv1.Instruction) bool { return proto.Equal(t, c) }), true; in.total < 0 {
+				in.total, p.totals = len(p.totals), append(p.totals, c)
+			}
+		}
+		for _, text := range c.GetLiterals() {
+			v, ok := parse(c.Type, text)
+			in.values, valid = append(in.values, v), valid && ok
+		}
+		if !valid {
+			return program{}
+		}
+		p.code, depth = append(p.code, in), depth+1-in.operands
+	}
+	if depth != 1 {
+		return program{}
+	}
+	return p
+}
+
+// run returns the result of the program for a step, given the totals of the steps before it.
+func (p *program) run(st *Step, totals []value) value {
+	if len(p.code) == 0 {
+		return value{unknown: &cause{}}
+	}
+	stack := make([]value, 0, 6)
+	for i := range p.code {
+		switch in, top := &p.code[i], len(stack)-1; in.operands {
+		case 0:
+			stack = append(stack, in.operand(st, totals))
+		case 1:
+			stack[top] = in.unary(stack[top])
+		default:
+			stack[top-1], stack = combine(in.Op, stack[top-1], stack[top]), stack[:top]
+		}
+	}
+	return stack[0]
+}
+
+func (in *instruction) operand(st *Step, totals []value) value {
+	switch in.Op {
+	case "const":
+		return in.values[0]
+	case "data":
+		return st.data(in.Field, in.Type)
+	case "meta":
+		return st.meta(in.Field, in.Type)
+	case "time":
+		return value{n: numberOf(st.time())}
+	}
+	return totals[in.total]
+}
+
+func (in *instruction) unary(v value) value {
+	switch {
+	case in.Op == "has" && (v.unknown == nil || v.unknown.reason == malformed):
+		return truth(true)
+	case in.Op == "has" && (v.unknown.reason == missing || v.unknown.reason == noStep):
+		return truth(false)
+	case v.unknown != nil:
+		return v
+	case in.Op == "!":
+		return truth(v == truth(false))
+	case in.Op == "neg":
+		return value{n: v.n.negated()}
+	}
+	return truth(slices.Contains(in.values, v))
+}
+
+func combine(op string, a, b value) value {
+	if decides := truth(op == "||"); (op == "||" || op == "&&") && (a == decides || b == decides) {
+		return decides
+	}
+	if why := cmp.Or(a.unknown, b.unknown); why != nil {
+		return value{unknown: why}
+	}
+	switch order := cmp.Or(a.n.compare(b.n), strings.Compare(a.text, b.text)); op {
+	case "+":
+		return a.plus(b)
+	case "-":
+		return a.plus(value{n: b.n.negated()})
+	case "==":
+		return truth(order == 0)
+	case "!=":
+		return truth(order != 0)
+	case "<":
+		return truth(order < 0)
+	case "<=":
+		return truth(order <= 0)
+	case ">":
+		return truth(order > 0)
+	case ">=":
+		return truth(order >= 0)
+	}
+	return a // of && and ||, where neither decides
+}
+
+// unknownOperand stands for an operand without a value in a finding.
+const unknownOperand = "(unknown)"
+
+// operands returns the field values of a finding.
+func (p *program) operands(st *Step, totals []value) (list []string) {
+	for _, in := range p.code {
+		if in.operands > 0 || in.Op == "const" {
+			continue
+		}
+		if v := in.operand(st, totals); v.unknown != nil {
+			list = append(list, unknownOperand)
+		} else {
+			list = append(list, shortened(v.format(in.Type)))
+		}
+	}
+	return list
+}

@@ -1,0 +1,255 @@
+// Package rules checks the steps of an instance against the rules of its specification, and against the timeouts of its states.
+// State machines run it and store its results, so any change of a result raises fsm.FeatureLevel. Package compile makes its programs.
+package rules
+
+import (
+	"cmp"
+	"slices"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// The kinds of findings.
+const (
+	Broken    = typesv1.ReportKind_REPORT_KIND_RULE_BROKEN
+	Overdue   = typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE
+	Unchecked = typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED
+	Timeout   = typesv1.ReportKind_REPORT_KIND_TIMEOUT
+)
+
+// Set has the rules and timeouts of a specification. It is immutable, and so are the states that it takes and returns. The state of
+// a new instance is nil.
+type Set struct {
+	rules    []*rule
+	byAction map[string][]use
+	types    map[string]typesv1.DataType
+	// timeouts is 0 for a state without a limit.
+	timeouts map[string]int64
+}
+
+type rule struct {
+	*typesv1.Rule
+	program
+	index int
+}
+
+func (r *rule) bit() uint64 { return 1 << r.index }
+
+// use is what an action means to a rule.
+type use struct {
+	*rule
+	triggers, closes, counts bool
+}
+
+// New prepares the compiled rules of a specification, which may be nil.
+func New(s *typesv1.Specification) *Set {
+	set := &Set{byAction: map[string][]use{}, types: map[string]typesv1.DataType{}, timeouts: map[string]int64{}}
+	for _, f := range s.GetData() {
+		set.types[f.GetName()] = f.GetType()
+	}
+	for _, t := range s.GetTimeouts() {
+		set.timeouts[t.GetState()] = int64(t.GetTimeout().AsDuration())
+	}
+	for i, m := range s.GetRules()[:min(len(s.GetRules()), spec.MaxRules)] {
+		r := &rule{Rule: m, program: load(m.GetProgram()), index: i}
+		set.rules = append(set.rules, r)
+		var counted []string
+		for _, t := range r.totals {
+			counted = append(counted, t.Action)
+		}
+		for _, action := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.Actions, m.Expect, counted)))) {
+			set.byAction[action] = append(set.byAction[action], use{r, slices.Contains(m.Actions, action), slices.Contains(m.Expect, action), slices.Contains(counted, action)})
+		}
+	}
+	return set
+}
+
+// Len returns the number of rules.
+func (s *Set) Len() int { return len(s.rules) }
+
+// Index returns the position of a rule, -1 if there is none with the name.
+func (s *Set) Index(name string) int {
+	return slices.IndexFunc(s.rules, func(r *rule) bool { return r.Name == name })
+}
+
+// Names returns the names of a set of rules, in which bit n stands for rule n.
+func (s *Set) Names(rules uint64) (names []string) {
+	for _, r := range s.rules {
+		if rules&r.bit() != 0 {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// Unknown returns the state of an instance whose earlier steps nobody knows.
+func (s *Set) Unknown() *statev1.RuleState {
+	if len(s.rules) == 0 {
+		return nil
+	}
+	return &statev1.RuleState{Incomplete: 1<<len(s.rules) - 1}
+}
+
+// Step is a step as rules see it. Times are Unix nanoseconds.
+type Step struct {
+	Seq              uint64
+	From, Action, To string
+	// Now is the time of the log. Arrived is earlier for a step that was held. EventTime is 0 if the caller gave none.
+	Now, Arrived, EventTime int64
+	Data                    Data
+	Meta                    []*statev1.MetaEntry
+	// MissingCauses has the requests that the step waited for in vain.
+	MissingCauses []string
+	// Idle is how long the next step may take if the state has no timeout of its own; 0 leaves that to the caller.
+	Idle int64
+}
+
+func (st *Step) time() int64 { return cmp.Or(st.EventTime, st.Arrived) }
+
+func (st *Step) data(field string, t typesv1.DataType) value {
+	text, ok := st.Data.get(field)
+	return read(field, text, ok, t, st.Seq)
+}
+
+func (st *Step) meta(field string, t typesv1.DataType) value {
+	for _, m := range st.Meta {
+		if m.GetKey() == field {
+			return read(field, m.GetValue(), true, t, 1)
+		}
+	}
+	return read(field, "", false, t, 1)
+}
+
+func read(field, text string, present bool, t typesv1.DataType, seq uint64) value {
+	if !present {
+		return value{unknown: &cause{reason: missing, field: field, seq: seq}}
+	}
+	if v, ok := parse(t, text); ok {
+		return v
+	}
+	return value{unknown: &cause{reason: malformed, field: field, text: shortened(text), seq: seq}}
+}
+
+// Result is what a step, or the passing of time, did.
+type Result struct {
+	State *statev1.RuleState
+	// Findings about deadlines belong to earlier steps. A withdrawn one repeats an earlier finding.
+	Findings []*typesv1.Finding
+	// Passed is the set of the rules that the step fulfilled, or whose deadline it met.
+	Passed uint64
+}
+
+// check is the work on one step. It owns its state, but not the slices of the state.
+type check struct {
+	*Step
+	set      *Set
+	state    *statev1.RuleState
+	findings []*typesv1.Finding
+	passed   uint64
+}
+
+func (s *Set) begin(old *statev1.RuleState, st *Step) check {
+	return check{Step: st, set: s, state: &statev1.RuleState{
+		Totals: old.GetTotals(), Deadlines: old.GetDeadlines(), Incomplete: old.GetIncomplete(), Full: old.GetFull(),
+		Broken: old.GetBroken(), Unchecked: old.GetUnchecked(), Late: old.GetLate(), EventClock: old.GetEventClock(),
+	}}
+}
+
+// Concerns reports whether Check may do anything for a step with this action and target.
+func (s *Set) Concerns(state *statev1.RuleState, action, to string) bool {
+	return len(s.byAction[action]) > 0 || s.timeouts[to] > 0 || len(state.GetDeadlines()) > 0 || state.GetEventClock()
+}
+
+// Check applies the rules and timeouts to the next step of an instance.
+func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
+	c := s.begin(state, st)
+	for _, u := range s.byAction[st.Action] {
+		if why := c.apply(u); why != nil {
+			c.state.Unchecked |= u.bit()
+			c.passed &^= u.bit()
+			f := c.find(Unchecked, u.rule)
+			f.Reason, f.Field, f.Text, f.FieldSeq = why.reason, why.field, why.text, why.seq
+		}
+	}
+	c.timeState()
+	c.expire(c.clock())
+	return Result{c.state, c.findings, c.passed}
+}
+
+// apply applies one rule. It returns why the rule is unchecked, or nil.
+func (c *check) apply(u use) *cause {
+	key, why := c.key(u.rule)
+	if why != nil {
+		if u.counts {
+			c.state.Incomplete |= u.bit()
+		}
+		if u.closes {
+			c.abandon(u.rule)
+		}
+		return why
+	}
+	if u.closes {
+		c.close(u.index, key)
+	}
+	e := findEntry(c.state.Totals, u.index, key)
+	totals, known := c.totals(make([]value, 0, 4), u.rule, e)
+	found := len(c.findings)
+	switch {
+	case !u.triggers:
+	case len(u.Expect) > 0:
+		why = c.open(u.index, key, u.run(c.Step, totals))
+	default:
+		why = c.require(u.rule, key, totals)
+	}
+	if u.counts && known && !c.add(u.rule, key, e, totals) && why == nil && len(c.findings) == found {
+		return &cause{reason: overLimit}
+	}
+	return why
+}
+
+func (c *check) require(r *rule, key string, totals []value) *cause {
+	v := r.run(c.Step, totals)
+	switch v {
+	case truth(true):
+		c.passed |= r.bit()
+	case truth(false):
+		c.state.Broken |= r.bit()
+		f := c.find(Broken, r)
+		f.Key, f.Values = shortKey(key), r.operands(c.Step, totals)
+	}
+	return v.unknown
+}
+
+// key returns the values of the fields of per, as a list of texts.
+func (c *check) key(r *rule) (string, *cause) {
+	key := make([]byte, 0, 64)
+	for _, field := range r.Per {
+		t := c.set.types[field]
+		v := c.data(field, t)
+		if v.absent() && !c.meta(field, t).absent() {
+			v = c.meta(field, t)
+		}
+		if v.unknown != nil {
+			return "", v.unknown
+		}
+		key = appendText(key, v.format(t))
+	}
+	return string(key), nil
+}
+
+func shortKey(key string) []string {
+	values := Key(key)
+	for i, v := range values {
+		values[i] = shortened(v)
+	}
+	return values
+}
+
+// find adds a finding about the step.
+func (c *check) find(kind typesv1.ReportKind, r *rule) *typesv1.Finding {
+	f := &typesv1.Finding{Kind: kind, Rule: r.Name, Seq: c.Seq, Action: c.Action, MissingCauses: c.MissingCauses}
+	c.findings = append(c.findings, f)
+	return f
+}

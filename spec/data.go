@@ -1,0 +1,50 @@
+package spec
+
+import (
+	"fmt"
+	"time"
+	"unicode/utf8"
+)
+
+// Limits of data and rules.
+const (
+	// MaxDataFields and MaxDataBytes bound the data of a step. Names count as bytes too.
+	MaxDataFields, MaxDataBytes = 16, 1 << 10
+	// MaxRules bounds the rules of a specification.
+	MaxRules = 64
+	// MaxExpressionNodes bounds the operands and operators of an expression.
+	MaxExpressionNodes = 64
+	// MaxKeyFields bounds the fields of per.
+	MaxKeyFields = 4
+	// MaxKeys and MaxTotalsBytes bound the totals of an instance, and again its deadlines. Further keys are unchecked.
+	MaxKeys, MaxTotalsBytes = 1000, 64 << 10
+)
+
+// CheckData checks the data of a step against its limits. The error is a *FieldError.
+func CheckData(data map[string]string) error {
+	if len(data) > MaxDataFields {
+		return &FieldError{Field: "data", Problem: fmt.Sprintf("has %d fields, the limit is %d", len(data), MaxDataFields), Hint: "send only the fields that rules read", Kind: Limit}
+	}
+	size := 0
+	for name, v := range data {
+		size += len(name) + len(v)
+		if err := checkText("data field", name, MaxDataBytes); err != nil {
+			return err
+		}
+		if !utf8.ValidString(v) {
+			return &FieldError{Field: "data value of " + quote(name), Problem: "is not valid UTF-8", Hint: "encode the text as UTF-8", Kind: Malformed}
+		}
+	}
+	if size > MaxDataBytes {
+		return &FieldError{Field: "data", Problem: fmt.Sprintf("is %d bytes, the limit is %d", size, MaxDataBytes), Hint: "send only the fields that rules read", Kind: Limit}
+	}
+	return nil
+}
+
+// FormatDuration writes a duration as a specification would have it, such as 5m or 30d.
+func FormatDuration(d time.Duration) string {
+	if d <= 0 {
+		return d.String()
+	}
+	return formatDuration(d)
+}
