@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"maps"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -64,8 +65,8 @@ func (o eventTimeOption) applyStep(c *stepCall) {
 	c.step.EventTime = timestamppb.New(time.Time(o))
 }
 
-// WithEventTime sets when the step happened. Spex stores and shows this time, and never uses it
-// for deadlines.
+// WithEventTime sets when the step happened. Rules read this time. Deadlines pass by the clock of the cluster, but a
+// step that arrives late withdraws the finding if its event time was in time.
 func WithEventTime(t time.Time) StepOrInitOption { return eventTimeOption(t) }
 
 type verdictWaitOption time.Duration
@@ -94,6 +95,39 @@ func WithMeta(meta map[string]string) InitOption {
 // newest.
 func WithSpecVersion(version uint64) InitOption {
 	return initOption(func(c *stepCall) { c.init.SpecVersion = version })
+}
+
+// WithEventClock makes only the event times of its steps decide whether the instance is in time, not the clock of the
+// cluster. It is for steps of the past, and needs feature level 6.
+func WithEventClock() InitOption {
+	return initOption(func(c *stepCall) { c.init.EventClock = true })
+}
+
+type stepOption func(*stepCall)
+
+func (f stepOption) applyStep(c *stepCall) { f(c) }
+
+// WithQuietUntil states that no further step of an instance with WithEventClock happened until t. So its deadlines
+// before t have passed.
+func WithQuietUntil(t time.Time) StepOption {
+	return stepOption(func(c *stepCall) { c.step.QuietUntil = timestamppb.New(t) })
+}
+
+// WithData adds the values that rules read to the step, up to 16 fields and 1 KiB in all. Write a number like 59.90,
+// a time in RFC 3339, and a duration like 90s. The call copies the map. Data reaches histories, backups and
+// notifications: send no secrets.
+//
+// Data needs feature level 6. Below it, the step fails with ErrFeatureLevel, and an asynchronous one waits.
+func WithData(data map[string]string) StepOption { return dataOption(data) }
+
+type dataOption map[string]string
+
+func (o dataOption) applyStep(c *stepCall) {
+	if c.step.Data == nil {
+		c.step.Data = maps.Clone(o)
+	} else {
+		maps.Copy(c.step.Data, o)
+	}
 }
 
 type expectedSeqOption uint64

@@ -22,6 +22,8 @@ type (
 	Judgement = typesv1.Judgement
 	// RunViolation states that the specification forbids the steps of an instance, taken together.
 	RunViolation = typesv1.RunViolation
+	// Finding is what a rule, or the timeout of a state, found at a step.
+	Finding = typesv1.Finding
 	// Specification is the argument of ApplySpecification.
 	Specification = typesv1.Specification
 	// Transition is a step from one state to another, of a specification or a model.
@@ -42,7 +44,7 @@ const (
 	ConformanceOK = conformance.OK
 	// ConformanceNew: the specification allows the step, and the sealed model did not have it.
 	ConformanceNew = conformance.New
-	// ConformanceForbidden: the specification does not allow the step.
+	// ConformanceForbidden: the specification does not allow the step, or the step breaks a rule.
 	ConformanceForbidden = conformance.Forbidden
 	// ConformanceUnclear: a learned model is not enough to tell whether the step is allowed.
 	ConformanceUnclear = conformance.Unclear
@@ -83,6 +85,14 @@ const (
 	ReportTimeout = typesv1.ReportKind_REPORT_KIND_TIMEOUT
 	// ReportLostStep: a held step could not be applied. The explanation of the report says why.
 	ReportLostStep = typesv1.ReportKind_REPORT_KIND_LOST_STEP
+	// ReportRuleBroken: a step broke a rule.
+	ReportRuleBroken = typesv1.ReportKind_REPORT_KIND_RULE_BROKEN
+	// ReportRuleOverdue: a step that a rule expects did not come in time.
+	ReportRuleOverdue = typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE
+	// ReportRuleUnchecked: a rule could not be checked, for example because data is missing.
+	ReportRuleUnchecked = typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED
+	// ReportWithdrawn: a late step was in time, so the timeout or overdue rule with the same instance, seq and rule was wrong.
+	ReportWithdrawn = typesv1.ReportKind_REPORT_KIND_WITHDRAWN
 	// ReportInitialised: an instance began.
 	ReportInitialised = typesv1.ReportKind_REPORT_KIND_INITIALISED
 	// ReportDeleted: an instance was deleted on request.
