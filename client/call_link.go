@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,8 +29,10 @@ type callLink struct {
 	// opened is set once the stream is open, and ended once it takes no more calls. atHome is set once waiting steps
 	// may use it; see home.
 	opened, ended, atHome atomic.Bool
-	ctx                   context.Context // ends with the stream
-	end                   context.CancelCauseFunc
+	// crowded is set if several calls waited when the last message arrived.
+	crowded atomic.Bool
+	ctx     context.Context // ends with the stream
+	end     context.CancelCauseFunc
 
 	mu sync.Mutex // guards the fields below
 	// waiting has the calls without an answer, by tag; it is nil once the link has ended.
@@ -88,6 +91,10 @@ func (l *callLink) send(stream grpc.ClientStream) {
 		case <-l.ctx.Done():
 			return
 		}
+		if l.crowded.Load() {
+			// The first caller that a message has woken wakes this goroutine, which would run before all other callers.
+			runtime.Gosched()
+		}
 		for m := l.out.Take(); m != nil; m = l.out.Take() {
 			if stream.SendMsg(m) != nil {
 				return // receive returns the reason
@@ -105,6 +112,7 @@ func (l *callLink) receive(stream grpc.ClientStream) error {
 		}
 		l.mu.Lock()
 		l.messages++
+		l.crowded.Store(len(l.waiting) > 1)
 		l.mu.Unlock()
 		err := frames.Split(m.Data, func(f frames.Frame) error {
 			if f.Tag != 0 {

@@ -37,6 +37,9 @@ type Client struct {
 	home  home
 	links callLinks
 
+	// endings has empty channels for flight.ended.
+	endings sync.Pool
+
 	stats counters
 	async *asyncQueue
 	// background waits for the goroutines that run until the client is closed.
@@ -83,7 +86,7 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{opts: opts, pool: p}
+	c := &Client{opts: opts, pool: p, endings: sync.Pool{New: func() any { return make(chan error, 1) }}}
 	c.links = callLinks{c: c, byAddress: map[string]*linkSlot{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.stepper = stepper{handler: opts.Handler, timeout: opts.Timeout, exchange: c.exchangeStep, beforePoll: c.pauseForVerdict}

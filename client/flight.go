@@ -85,8 +85,10 @@ func (c *Client) exchangeStep(ctx context.Context, sc stepCall) (*spexv1.StepRes
 	}
 	defer c.calls.Done()
 	f := c.stepFlight(ctx, sc)
-	if f.ended = make(chan error, 1); !f.board() {
-		f.end(f.repeat())
+	f.ended = c.endings.Get().(chan error)
+	defer c.endings.Put(f.ended)
+	if !f.board() {
+		return f.result(f.repeat())
 	}
 	return f.result(f.wait())
 }
@@ -184,6 +186,9 @@ func (f *flight) repeat() error {
 			if err := f.c.home.admitSteps(ctx, ep, f.link); err != nil {
 				return false, err
 			}
+		}
+		if begin, ok := f.req.(*spexv1.InitInstanceRequest); ok {
+			begin.MinCatalogIndex = f.c.CatalogIndex() // a new cluster may never reach the index of the former one
 		}
 		sent, err = invoke(f.req, func(to grpc.CallOption) error {
 			return ep.conn.Invoke(ctx, f.method.path, f.req, f.resp, grpc.StaticMethod(), to)

@@ -82,6 +82,9 @@ func TestStepsWaitForTheirCluster(t *testing.T) {
 				if len(net.order("x")) != 2 || len(net.order("y")) != 1 {
 					t.Errorf("stored %v and %v", net.order("x"), net.order("y"))
 				}
+				if inits := net.node("a:1").inits; !tt.restart && inits[len(inits)-1].MinCatalogIndex != c.CatalogIndex() {
+					t.Errorf("the new cluster must wait for an index of the former one: %v", inits)
+				}
 				// The backup may be older than the specification.
 				_, err := c.Init(ctx, "order", "z")
 				if err != nil || !slices.Contains(net.node("a:1").requests()[seen:], "") {

@@ -44,14 +44,13 @@ type Stream struct {
 	c      *Client
 	window int
 
+	// ctx ends with the stream.
 	ctx    context.Context
 	cancel context.CancelFunc
 	// slots has an element for each step between Send and Recv.
 	slots chan struct{}
 	// out holds the results. Sending to it never blocks, since it is as large as slots.
 	out chan *spexv1.TransitionResult
-	// done is closed when the stream has ended.
-	done chan struct{}
 
 	// mu guards the fields below it.
 	mu sync.Mutex
@@ -60,8 +59,8 @@ type Stream struct {
 	// unanswered has the request ids of all steps without a final result.
 	unanswered map[string]struct{}
 	sendClosed bool
-	// err is why the stream ended early.
-	err error
+	// complete is set if the stream has ended because every step was answered.
+	complete bool
 }
 
 // streamStep is a step between Send and its final result.
@@ -75,7 +74,7 @@ type streamStep struct {
 // after CloseSend.
 func (c *Client) Stream(ctx context.Context, opts ...StreamOption) (*Stream, error) {
 	s := &Stream{
-		c: c, window: DefaultWindow, done: make(chan struct{}),
+		c: c, window: DefaultWindow,
 		queues: make(map[instanceKey][]streamStep), unanswered: make(map[string]struct{}),
 	}
 	for _, o := range opts {
@@ -86,37 +85,13 @@ func (c *Client) Stream(ctx context.Context, opts ...StreamOption) (*Stream, err
 	}
 	s.slots = make(chan struct{}, s.window)
 	s.out = make(chan *spexv1.TransitionResult, s.window)
-	if err := c.startCall(); err != nil {
+	ctx, done, err := c.startUnboundedCall(ctx)
+	if err != nil {
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
-	stop := context.AfterFunc(c.ctx, s.cancel)
-	context.AfterFunc(s.ctx, func() {
-		defer c.calls.Done()
-		stop()
-		s.end(s.ctxErr())
-	})
+	context.AfterFunc(s.ctx, done)
 	return s, nil
-}
-
-// end ends the stream, unless it has ended. err is the reason, nil if every step was answered.
-func (s *Stream) end(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	select {
-	case <-s.done:
-	default:
-		s.err = err
-		close(s.done)
-	}
-}
-
-// ctxErr returns the error of a stream whose context ended.
-func (s *Stream) ctxErr() error {
-	if s.c.ctx.Err() != nil {
-		return fmt.Errorf("client: stream: %w", ErrClosed)
-	}
-	return fmt.Errorf("client: stream: %w", s.ctx.Err())
 }
 
 // Send queues a step and returns its request id, which its result will have. It waits while the
@@ -129,48 +104,41 @@ func (s *Stream) Send(ctx context.Context, step *spexv1.TransitionRequest) (stri
 	req := s.c.prepare(step)
 	select {
 	case s.slots <- struct{}{}:
-	case <-s.done:
-		return "", s.endErr()
+	case <-s.ctx.Done():
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return "", s.endErrLocked()
 	case <-ctx.Done():
 		return "", fmt.Errorf("client: send: %w", ctx.Err())
 	}
-	first, err := s.enqueue(req)
-	if err != nil {
+	if err := s.enqueue(req); err != nil {
 		<-s.slots
 		return "", err
-	}
-	if first != nil {
-		s.start(*first)
 	}
 	return req.RequestId, nil
 }
 
-// enqueue adds a step behind those of its instance. It returns the step if there are none: the
-// caller then starts it.
-func (s *Stream) enqueue(req *spexv1.TransitionRequest) (first *streamStep, err error) {
+// enqueue adds a step behind those of its instance, and sends it if there are none.
+func (s *Stream) enqueue(req *spexv1.TransitionRequest) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.sendClosed {
-		return nil, fmt.Errorf("client: Send after CloseSend: %w", ErrClosed)
-	}
-	select {
-	case <-s.done:
-		return nil, s.endErrLocked()
-	default:
+		return fmt.Errorf("client: Send after CloseSend: %w", ErrClosed)
+	} else if s.ctx.Err() != nil {
+		return s.endErrLocked()
 	}
 	if _, ok := s.unanswered[req.RequestId]; ok {
-		return nil, &Error{
+		return &Error{
 			Reason: typesv1.Reason_REASON_REQUEST_ID_REUSED, Code: codes.InvalidArgument, RequestID: req.RequestId,
 			NotApplied: true, Message: fmt.Sprintf("the request id %q is still unanswered in this stream", req.RequestId),
 		}
 	}
 	s.unanswered[req.RequestId] = struct{}{}
 	key, st := keyOf(req), streamStep{req: req, sent: time.Now()}
-	s.queues[key] = append(s.queues[key], st)
-	if len(s.queues[key]) > 1 {
-		return nil, nil
+	if s.queues[key] = append(s.queues[key], st); len(s.queues[key]) == 1 {
+		s.start(st)
 	}
-	return &st, nil
+	return nil
 }
 
 // start sends the first step of an instance.
@@ -179,21 +147,17 @@ func (s *Stream) start(st streamStep) {
 		return // the stream ends with the client
 	}
 	f := s.c.stepFlight(s.ctx, stepCall{step: st.req})
-	f.begun, f.landed = st.sent, func(resp *spexv1.StepResponse, err error) {
-		defer s.c.calls.Done()
-		if next := s.finish(st, resp, err); next != nil {
-			s.start(*next)
-		}
-	}
+	f.begun, f.landed = st.sent, func(resp *spexv1.StepResponse, err error) { s.finish(st, resp, err) }
 	f.start()
 }
 
-// finish delivers the result of the first step of an instance, and returns the step behind it.
-func (s *Stream) finish(st streamStep, resp *spexv1.StepResponse, err error) (next *streamStep) {
+// finish delivers the result of the first step of an instance, and sends the step behind it.
+func (s *Stream) finish(st streamStep, resp *spexv1.StepResponse, err error) {
+	defer s.c.calls.Done()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ctx.Err() != nil {
-		return nil // a step without a result may or may not be stored
+	if s.ctx.Err() != nil || s.c.ctx.Err() != nil {
+		return // a step without a result may or may not be stored
 	}
 	key := keyOf(st.req)
 	rest := s.queues[key][1:]
@@ -217,10 +181,10 @@ func (s *Stream) finish(st streamStep, resp *spexv1.StepResponse, err error) (ne
 	if len(rest) == 0 {
 		delete(s.queues, key)
 		s.endIfAnsweredLocked()
-		return nil
+		return
 	}
 	s.queues[key] = rest
-	return &rest[0]
+	s.start(rest[0])
 }
 
 // deliverLocked passes a final result to Recv.
@@ -232,13 +196,9 @@ func (s *Stream) deliverLocked(r *spexv1.TransitionResult) {
 // endIfAnsweredLocked ends the stream if the program has called CloseSend and every step has its
 // final result.
 func (s *Stream) endIfAnsweredLocked() {
-	if s.sendClosed && len(s.unanswered) == 0 {
-		select {
-		case <-s.done:
-		default:
-			close(s.done)
-			s.cancel()
-		}
+	if s.sendClosed && len(s.unanswered) == 0 && s.ctx.Err() == nil {
+		s.complete = true
+		s.cancel()
 	}
 }
 
@@ -258,15 +218,17 @@ func (s *Stream) Recv(ctx context.Context) (*spexv1.TransitionResult, error) {
 		return r, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("client: receive: %w", ctx.Err())
-	case <-s.done:
+	case <-s.ctx.Done():
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	// Results that arrived before the end come first.
 	select {
 	case r := <-s.out:
 		<-s.slots
 		return r, nil
 	default:
-		return nil, s.endErr()
+		return nil, s.endErrLocked()
 	}
 }
 
@@ -282,20 +244,16 @@ func (s *Stream) CloseSend() {
 // Close ends the stream at once. Steps without a result may or may not be stored.
 func (s *Stream) Close() error {
 	s.cancel()
-	<-s.done
 	return nil
 }
 
-// endErr returns the error of Send and Recv after the end.
-func (s *Stream) endErr() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.endErrLocked()
-}
-
+// endErrLocked returns the error of Send and Recv after the end.
 func (s *Stream) endErrLocked() error {
-	if s.err != nil {
-		return s.err
+	switch {
+	case s.complete:
+		return io.EOF
+	case s.c.ctx.Err() != nil:
+		return fmt.Errorf("client: stream: %w", ErrClosed)
 	}
-	return io.EOF
+	return fmt.Errorf("client: stream: %w", s.ctx.Err())
 }

@@ -141,13 +141,9 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Report,
 
 // startUnboundedCall is startCall without a default deadline.
 func (c *Client) startUnboundedCall(ctx context.Context) (context.Context, func(), error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return nil, nil, ErrClosed
+	if err := c.startCall(); err != nil {
+		return nil, nil, err
 	}
-	c.calls.Add(1)
-	c.stats.calls.Add(1)
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(c.ctx, cancel)
 	return ctx, func() {
