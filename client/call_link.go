@@ -174,6 +174,14 @@ func (l *callLink) silent(how string) error {
 	return status.Errorf(codes.DeadlineExceeded, "the node at %s %s", l.ep.address, how)
 }
 
+// bound reports whether the link works, and its server has sent something, as it does at once. Until then gRPC may
+// move the stream to another connection.
+func (l *callLink) bound() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.messages > 0 && !l.ended.Load()
+}
+
 func (l *callLink) wasRefused() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

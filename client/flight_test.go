@@ -105,7 +105,7 @@ func TestLinkFollowsTheTokenOfTheEnvironment(t *testing.T) {
 		c := net.client(t, nil, "localhost:1")
 		defer c.Close()
 		for _, token := range []string{"weak", "strong"} {
-			check(t, os.WriteFile(file, []byte(token), 0o600))
+			check(t, os.WriteFile(file, []byte("# of the shop\n"+token), 0o600))
 			for range 5 {
 				time.Sleep(time.Second)
 				_, err := c.Transition(t.Context(), "x", "pay", "")

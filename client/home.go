@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/internal/atomicfile"
@@ -27,7 +29,8 @@ const (
 	unnamedCluster = "unknown"
 	// levelClusterID is the feature level from which servers name their cluster.
 	levelClusterID = 6
-	// admitFor is how long the client relies on what a node has said about its cluster, for ordinary calls.
+	// admitFor is how long the client relies on what a node has said about its cluster, for ordinary calls. Behind a
+	// proxy, the cluster may change while the connection stays.
 	admitFor = 250 * time.Millisecond
 )
 
@@ -43,10 +46,24 @@ type home struct {
 
 // admission is the last result of home.check for an endpoint.
 type admission struct {
+	// reconnected is set by each new connection, which may lead to another cluster.
+	reconnected atomic.Bool
+
 	turn  chan struct{} // holds an element while a goroutine uses the fields below
 	until time.Time
-	link  *callLink // was open before the check, if not nil
+	link  *callLink // was bound before the check, if not nil
 	err   *Error
+}
+
+// noticingCredentials set a flag before each new connection is used.
+type noticingCredentials struct {
+	credentials.TransportCredentials
+	connected *atomic.Bool
+}
+
+func (c noticingCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	c.connected.Store(true)
+	return c.TransportCredentials.ClientHandshake(ctx, authority, conn)
 }
 
 // open reads the cluster of Async.Dir. continues is set if the steps in the directory show that there was one.
@@ -112,10 +129,10 @@ func (h *home) admitSteps(ctx context.Context, ep *endpoint, link *callLink) err
 	case <-ctx.Done():
 		return status.FromContextError(ctx.Err()).Err()
 	}
-	if link != nil && (link.ep != ep || link.ended.Load()) {
+	if link != nil && (link.ep != ep || !link.bound()) {
 		link = nil
 	}
-	if time.Now().After(a.until) || link != nil && link != a.link || ep.conn.GetState() != connectivity.Ready {
+	if ep.conn.GetState() != connectivity.Ready || a.reconnected.Swap(false) || time.Now().After(a.until) || link != nil && link != a.link {
 		err := h.check(ctx, ep, false)
 		if err != nil && (ctx.Err() != nil || fromRPC(err).Temporary()) {
 			a.until = time.Time{}

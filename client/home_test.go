@@ -1,14 +1,18 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"google.golang.org/grpc"
 
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -60,6 +64,8 @@ func TestStepsWaitForTheirCluster(t *testing.T) {
 				check(t, c.InitAsync(ctx, "order", "x"))
 				check(t, c.Flush(ctxIn(t, time.Millisecond)))
 				net.become(tt.after, !tt.used, false)
+				_, err := c.Version(ctx) // another call has connected already
+				check(t, err)
 				seen := len(net.node("a:1").requests())
 				check(t, c.TransitionAsync(ctx, "x", "pay", ""))
 				if tt.restart {
@@ -86,13 +92,34 @@ func TestStepsWaitForTheirCluster(t *testing.T) {
 					t.Errorf("the new cluster must wait for an index of the former one: %v", inits)
 				}
 				// The backup may be older than the specification.
-				_, err := c.Init(ctx, "order", "z")
+				_, err = c.Init(ctx, "order", "z")
 				if err != nil || !slices.Contains(net.node("a:1").requests()[seen:], "") {
 					t.Errorf("the specification was not applied again: %v", err)
 				}
 			})
 		})
 	}
+}
+
+// Once a link is known to lead to the right cluster, waiting steps use it.
+func TestWaitingStepsUseTheirLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newNet("a:1")
+		defer net.stop()
+		var ordinary atomic.Int64
+		count := func(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+			ordinary.Add(1)
+			return call(ctx, method, req, resp, cc, opts...)
+		}
+		c := linked(net.client(t, func(o *Options) { o.DialOptions = []grpc.DialOption{grpc.WithUnaryInterceptor(count)} }, "a:1"))
+		defer c.Close()
+		for range 10 {
+			check(t, c.TransitionAsync(t.Context(), "x", "pay", ""))
+		}
+		if check(t, c.Flush(t.Context())); ordinary.Load() != 2 {
+			t.Errorf("%d ordinary calls, want the check and the first step", ordinary.Load())
+		}
+	})
 }
 
 func TestOneAddressOfAnotherCluster(t *testing.T) {

@@ -86,8 +86,9 @@ func newPool(opts Options) (*pool, error) {
 // dial creates the connection of one address. It does not wait for the network.
 func (p *pool) dial(address string) (*endpoint, error) {
 	o := p.opts
+	ep := &endpoint{address: address, admission: admission{turn: make(chan struct{}, 1)}}
 	opts := []grpc.DialOption{
-		grpc.WithTransportCredentials(p.creds),
+		grpc.WithTransportCredentials(noticingCredentials{p.creds, &ep.admission.reconnected}),
 		// The client does its own retries: they keep the request id and change the node.
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
@@ -122,7 +123,8 @@ func (p *pool) dial(address string) (*endpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("client: address %q: %w", address, err)
 	}
-	return &endpoint{address: address, conn: conn, admission: admission{turn: make(chan struct{}, 1)}}, nil
+	ep.conn = conn
+	return ep, nil
 }
 
 // pick returns the endpoint for the next attempt.

@@ -67,8 +67,13 @@ func (s *tokenSource) current() (string, error) {
 	}
 	s.read = time.Now()
 	data, err := os.ReadFile(s.file)
-	// Like the file of admin tokens, it may have the name of the holder after the token.
-	fields := strings.Fields(string(data))
+	// Like the file of admin tokens, it may have lines of comments, and the name of the holder after the token.
+	var fields []string
+	for line := range strings.Lines(string(data)) {
+		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
+			fields = append(fields, strings.Fields(line)...)
+		}
+	}
 	if err == nil && len(fields) == 0 {
 		err = fmt.Errorf("%s is empty", s.file)
 	}
