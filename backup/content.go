@@ -29,6 +29,8 @@ type content struct {
 	tokens   []*statev1.Record
 	// loose has the records that one shard must get, whichever: what the catalog had perhaps not received.
 	loose []*statev1.Record
+	// bytes is the size of the backup without the reports of the shards, which are not restored.
+	bytes int64
 }
 
 type specName struct{ namespace, name string }
@@ -77,7 +79,7 @@ func tableHash(t *statev1.FrontierTable) [sha256.Size]byte {
 
 // readContent reads all files of a backup once.
 func readContent(ctx context.Context, s Store, name string, m *Manifest, progress Progress) (*content, error) {
-	c := &content{restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{}}
+	c := &content{bytes: m.Bytes(), restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{}}
 	for _, f := range m.Files {
 		use := func(r io.Reader) error { return scan(r, nil, (&shardReader{content: c}).read) }
 		if f.Shard == 0 {
@@ -164,6 +166,8 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		b.count(kind.Tally)
 	case *statev1.Record_Outbox:
 		b.loose = append(b.loose, rec)
+	case *statev1.Record_Report:
+		b.bytes -= int64(proto.Size(rec))
 	}
 	return nil
 }

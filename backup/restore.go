@@ -25,6 +25,8 @@ type RestoreOptions struct {
 	// Tokens restores the tokens, and the grants of certificates, too.
 	Tokens   bool
 	Progress Progress
+	// Force restores a backup although a node lacks the memory or the disk space for it.
+	Force bool
 	// Warn is told what the caller should know, although the restore goes on. It may be nil.
 	Warn func(text string)
 }
@@ -54,8 +56,11 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 		return nil, err
 	}
 	found.restore.Backup = sum[:]
+	if err := checkFit(ctx, c, target.GetRestore(), found, opts); err != nil {
+		return nil, err
+	}
 	if len(found.tokens) > 0 && !opts.Tokens {
-		opts.warn("the backup has tokens, and they are left out: programs that use them will be refused. Restore with --tokens to keep them")
+		opts.warn("the backup has tokens, and they are left out: servers with --auth on will refuse the programs that use them. --tokens restores them")
 	}
 	r := &restorer{cluster: c, content: found, progress: opts.Progress}
 	if err := r.begin(ctx); err != nil {

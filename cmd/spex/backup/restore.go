@@ -64,6 +64,7 @@ cluster keeps its own id, nodes and tokens. Needs the role admin.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&opts.Tokens, "tokens", false, "restore the tokens, and the grants of certificates, too")
+	f.BoolVar(&opts.Force, "force", false, "restore although a node lacks the memory or the disk space for the backup")
 	f.BoolVar(&cancel, "cancel", false, "drop what an unfinished restore has left: the cluster is fresh again then")
 	f.BoolVar(&empty, "start-empty", false, "restore nothing, and let a cluster with --await-restore serve")
 	p.flags(cmd)
