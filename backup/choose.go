@@ -58,12 +58,13 @@ func Choose(ctx context.Context, s Store) (name string, passed int, err error) {
 		return "", 0, backups[len(backups)-1].err
 	}
 	if len(clusters) > 1 {
-		var list strings.Builder
+		var list []string
 		for _, r := range clusters {
 			b := r.newest()
-			fmt.Fprintf(&list, "\n  %s  (cluster %s, %s; instances: %d)", s.String(b.folder), b.ClusterName, b.ClusterID, b.Instances)
+			list = append(list, fmt.Sprintf("%s (cluster %s, instances: %d)", s.String(b.folder), b.ClusterName, b.Instances))
 		}
-		return "", 0, fmt.Errorf("%s has backups of %d clusters: name the one that you mean. The newest of each:%s", s.String(""), len(clusters), &list)
+		return "", 0, fmt.Errorf("%s has backups of %d clusters: name the one that you mean. Their newest are %s; `spex backup list` shows all",
+			s.String(""), len(clusters), strings.Join(list, " and "))
 	}
 	name = clusters[0].newest().folder
 	later := backups[slices.Index(names, name)+1:]

@@ -95,10 +95,12 @@ func TestAwaitRestore(t *testing.T) {
 			t.Errorf("a backup of the waiting cluster: %v", err)
 		}
 
-		opts := backup.RestoreOptions{Progress: silent, Tokens: true}
-		if _, err := backup.Restore(ctx, unfinished{admin}, dir, m.Name, opts); !errors.Is(err, context.Canceled) {
-			t.Fatal(err)
+		warned := ""
+		opts := backup.RestoreOptions{Progress: silent, Warn: func(text string) { warned = text }}
+		if _, err := backup.Restore(ctx, unfinished{admin}, dir, m.Name, opts); !errors.Is(err, context.Canceled) || !strings.Contains(warned, "--tokens") {
+			t.Fatalf("%v, with the warning %q", err, warned)
 		}
+		opts.Tokens = true
 		if _, err := backup.StartEmpty(ctx, admin); err == nil {
 			t.Fatal("the cluster starts empty in the middle of a restore")
 		}

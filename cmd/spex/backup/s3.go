@@ -175,6 +175,8 @@ func (b *bucket) explain(ctx context.Context, name string, err error) error {
 		return fmt.Errorf("%s: %w", b.String(name), fs.ErrNotExist)
 	case "NoSuchBucket":
 		return fmt.Errorf("there is no bucket %s: create it first", b.name)
+	case "BadDigest":
+		return fmt.Errorf("%s has changed on its way, and does not match its MD5: try again, and check the network and any proxy: %w", b.String(name), err)
 	case "AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch":
 		return fmt.Errorf("%s: the server refuses the credentials (%s): %w", b.String(name), code, err)
 	}

@@ -23,8 +23,6 @@ type fakeS3 struct {
 	mu      sync.Mutex // guards the fields below
 	objects map[string][]byte
 	uploads map[string]map[int][]byte
-	// breakDownloads is how many downloads break off in the middle.
-	breakDownloads int
 }
 
 func startFakeS3(t *testing.T, bucket string) (*fakeS3, string) {
@@ -99,13 +97,6 @@ func (f *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.fail(w, http.StatusNotFound, "NoSuchKey")
 	default:
 		w.Header().Set("ETag", `"whole"`)
-		if r.Method == http.MethodGet && f.breakDownloads > 0 {
-			f.breakDownloads--
-			w.Header().Set("Content-Length", strconv.Itoa(len(f.objects[key])))
-			w.Header().Set("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
-			_, _ = w.Write(f.objects[key][:len(f.objects[key])/2])
-			return
-		}
 		http.ServeContent(w, r, "", modified, bytes.NewReader(f.objects[key]))
 	}
 }
