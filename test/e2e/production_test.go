@@ -143,9 +143,15 @@ func TestProductionPage(t *testing.T) {
 	}
 	// Every target of the monitor answers.
 	script += `for target in $(sed -n 's/.*targets: \[\(.*\)\]/\1/p' prometheus.yml | tr -d ,); do curl -fsS http://$target/metrics | grep -q spex_group_has_leader; done` + "\n"
+	// Only their owner may read the tokens, and the probe of a rolling restart works on this cluster.
+	operations, err := os.ReadFile("../../docs/operations.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script += `test -z "$(find . -name '*.token' -perm /077)"` + "\ncurl -fsS " + regexp.MustCompile(`http\S+/readyz`).FindString(string(operations)) + "\n"
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "nsenter", "-t", fmt.Sprint(s.pids[mine]), "-m", "-n", "bash", "-c", script)
+	cmd := exec.CommandContext(ctx, "nsenter", "-t", fmt.Sprint(s.pids[mine]), "-m", "-n", "sh", "-c", script)
 	cmd.Env = append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"))
 	printed, err := os.Create(filepath.Join(s.dir, "printed")) // a pipe would stay open until the last background process ends
 	if err != nil {
