@@ -3,7 +3,11 @@ package shard
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -50,4 +54,15 @@ func (g *Group) extendLog(ctx context.Context, index uint64) error {
 func (g *Group) hasSnapshot(index uint64) bool {
 	list, err := g.cfg.Stores.Snapshots.List()
 	return err == nil && len(list) > 0 && list[0].Index >= index
+}
+
+// quietAboutCuts drops the error that a leader logs before it sends a snapshot in place of entries that it has cut. An
+// entry that is missing through damage has another error.
+type quietAboutCuts struct{ hclog.Logger }
+
+// Error implements hclog.Logger.
+func (l quietAboutCuts) Error(msg string, args ...any) {
+	if msg != "failed to get log" || !slices.Contains(args, any(raft.ErrLogNotFound)) {
+		l.Logger.Error(msg, args...)
+	}
 }

@@ -181,7 +181,7 @@ func raftConfig(cfg Config) *raft.Config {
 	rc.SnapshotThreshold = ^uint64(0)
 	rc.PreVoteDisabled = false
 	rc.NoLegacyTelemetry = true
-	rc.Logger = hclogslog.Quiet(cfg.Logger)
+	rc.Logger = quietAboutCuts{hclogslog.Quiet(cfg.Logger)}
 	return rc
 }
 

@@ -22,6 +22,7 @@ var raftEvents = map[string]slog.Level{
 	"rejecting vote request since we have a leader":       slog.LevelDebug,
 	"rejecting pre-vote request since we have a leader":   slog.LevelDebug,
 	"duplicate requestVote from":                          slog.LevelDebug,
+	"skipping application of old log":                     slog.LevelDebug, // after a snapshot from the leader
 	"failed to take snapshot":                             slog.LevelDebug, // the group logs it
 	"heartbeat timeout reached, starting election":        slog.LevelDebug,
 	"Election timeout reached, restarting election":       slog.LevelDebug,

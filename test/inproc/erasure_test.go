@@ -193,6 +193,9 @@ func testErasureLeavesNoBytes(t *testing.T) {
 		c.MustStop(node)
 	}
 	wantNone(append(c.dirs, string(saved))...)
+	if log.has("failed to get log") {
+		t.Errorf("the cut logs cause errors: %v", log.level("ERROR"))
+	}
 	if text := log.text()[logged:] + fmt.Sprint(hook.received()); strings.Contains(text, secret) || !strings.Contains(text, "instances erased") {
 		t.Errorf("the log and the messages since the deletion:\n%s", text)
 	}
