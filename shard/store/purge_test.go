@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"crypto/rand"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -33,6 +34,12 @@ func TestPurge(t *testing.T) {
 			must(t, g.Logs().StoreLog(l))
 			must(t, s.db.Flush())
 		}
+		// Beside much data that stays, Pebble sees no reason to compact by itself.
+		stays := entry(1, 1)
+		stays.Data = make([]byte, 1<<20)
+		rand.Read(stays.Data)
+		must(t, mustGroup(t, s, id+1).Logs().StoreLog(stays))
+		must(t, s.db.Compact(t.Context(), []byte{0}, []byte{255}, false))
 		must(t, g.Logs().DeleteRange(6, 6))
 		must(t, g.Logs().StoreLog(entry(6, 2)))
 		writeSnapshot(t, g, 2, 1, secret)
