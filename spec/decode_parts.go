@@ -19,7 +19,7 @@ func (p *parser) parts(n *yaml.Node) ([]Part, error) {
 	if len(items) == 0 {
 		return nil, p.fail(n, "parts is an empty list", "leave it out, or add parts")
 	}
-	out := make([]Part, len(items))
+	out, total := make([]Part, len(items)), 0
 	for i, item := range items {
 		part := &out[i]
 		err := p.fields("a part", item, partFields, func(name string, _, value *yaml.Node) (err error) {
@@ -35,6 +35,9 @@ func (p *parser) parts(n *yaml.Node) ([]Part, error) {
 		})
 		if err != nil {
 			return nil, err
+		}
+		if total += len(part.Transitions); total > MaxTransitions {
+			return nil, p.failField(n, tooManyInParts()) // at once, since aliases can repeat a long list
 		}
 	}
 	return out, nil

@@ -51,6 +51,13 @@ func Parse(filename string, data []byte) (*Specification, error) {
 	if len(data) > MaxDocumentBytes {
 		return nil, p.fail(nil, "the document is larger than "+strconv.Itoa(MaxDocumentBytes)+" bytes", "split the specification")
 	}
+	if len(data) > smallDocument {
+		z := newPresizer(data)
+		if err := z.check(filename); err != nil {
+			return nil, err
+		}
+		data = z.withoutComments(data)
+	}
 	root, err := p.document(data)
 	if err != nil {
 		return nil, err

@@ -108,13 +108,17 @@ func checkParts(parts []Part) error {
 			return &FieldError{Field: field + ".name", Problem: fmt.Sprintf("%s is also the name of parts[%d]", quote(p.Name), k), Hint: "give each part its own name", Kind: Malformed}
 		}
 		if total += len(p.Transitions); total > MaxTransitions {
-			return &FieldError{Field: "parts", Problem: fmt.Sprintf("have more than %d transitions, which is the limit", MaxTransitions), Hint: "split the specification", Kind: Limit}
+			return tooManyInParts()
 		}
 		if err := checkPart(field, p); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func tooManyInParts() error {
+	return &FieldError{Field: "parts", Problem: fmt.Sprintf("have more than %d transitions, which is the limit", MaxTransitions), Hint: "split the specification", Kind: Limit}
 }
 
 func checkPart(field string, p Part) error {

@@ -44,6 +44,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/client/local"
+	"github.com/spexio/spex/internal/specfile"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -318,7 +319,7 @@ func applyAll(ctx context.Context, m client.Manager, paths []string) (all []stri
 		}
 		all = append(all, files...)
 		for _, file := range files {
-			data, err := os.ReadFile(file)
+			data, err := specfile.Read(file)
 			if err != nil {
 				return nil, err
 			}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/specfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"
@@ -38,7 +39,7 @@ func loadSpecs(paths []string) (map[string]loadedSpec, error) {
 			continue
 		}
 		for _, file := range files {
-			data, err := os.ReadFile(file)
+			data, err := specfile.Read(file)
 			if err != nil {
 				errs = append(errs, err)
 				continue

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/specfile"
 	"github.com/spexio/spex/spec"
 )
 
@@ -71,11 +72,21 @@ func parseSpecs(a *cli.App, files []string) ([]*spec.Specification, error) {
 }
 
 func parseSpec(a *cli.App, file string) (*spec.Specification, error) {
-	name, data, err := a.ReadFile(file)
+	name, data, err := readSpecDocument(a, file)
 	if err != nil {
 		return nil, err
 	}
 	return spec.Parse(name, data)
+}
+
+// readSpecDocument reads a file, or standard input for "-", and returns its name for messages.
+func readSpecDocument(a *cli.App, file string) (name string, data []byte, err error) {
+	if file == "-" {
+		data, err = specfile.ReadAll(a.Stdin)
+		return "standard input", data, err
+	}
+	data, err = specfile.Read(file)
+	return file, data, err
 }
 
 func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification) error {

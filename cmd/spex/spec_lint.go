@@ -48,7 +48,7 @@ const severityError = "error"
 // content.
 func lintSpec(a *cli.App, file string) (lintJSON, error) {
 	out := lintJSON{File: file, Findings: []findingJSON{}}
-	name, data, err := a.ReadFile(file)
+	name, data, err := readSpecDocument(a, file)
 	if err != nil {
 		return out, err
 	}

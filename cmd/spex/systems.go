@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/spexio/spex/internal/specfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/ltsfile"
 	"github.com/spexio/spex/model"
@@ -66,7 +66,7 @@ func (out *systemFile) read(o systemOptions) error {
 	defer f.Close()
 	switch ext := strings.ToLower(filepath.Ext(path)); ext {
 	case ".yaml", ".yml":
-		data, err := io.ReadAll(f)
+		data, err := specfile.ReadAll(f)
 		if err != nil {
 			return err
 		}

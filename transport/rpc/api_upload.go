@@ -27,6 +27,9 @@ func (s *apiServer) ApplySpecification(stream grpc.ClientStreamingServer[spexv1.
 	if err != nil {
 		return err
 	}
+	if err := checkSpecElements(data); err != nil {
+		return err
+	}
 	m := new(typesv1.Specification)
 	if err := proto.Unmarshal(data, m); err != nil {
 		return fsm.Errorf(typesv1.Reason_REASON_DESERIALISATION_FAILED,

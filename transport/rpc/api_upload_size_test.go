@@ -1,0 +1,27 @@
+package rpc
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+func TestElementsOfASpecificationAreCountedBeforeDecoding(t *testing.T) {
+	for extra := range 2 {
+		m := &typesv1.Specification{
+			Name: "s", Transitions: make([]*typesv1.Transition, spec.MaxTransitions), Parts: make([]*typesv1.SpecificationPart, spec.MaxParts),
+			PrunableStates: &typesv1.PrunableStates{States: make([]string, spec.MaxTransitions)},
+		}
+		m.Parts[1] = &typesv1.SpecificationPart{Transitions: make([]*typesv1.Transition, spec.MaxTransitions+extra)}
+		data, err := proto.Marshal(m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := checkSpecElements(data); (err != nil) != (extra > 0) {
+			t.Errorf("%d past the limits: %v", extra, err)
+		}
+	}
+}
