@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -35,7 +36,7 @@ func loadSettings(a *cli.App, cmd *cobra.Command, file string) error {
 		if value == "" {
 			return
 		}
-		if e := cmd.Flags().Set(f.Name, value); e != nil {
+		if e := setSetting(cmd, f, value); e != nil {
 			err = errors.Join(err, cli.Usagef("%s=%q: %v", name, value, e))
 		}
 		given[f.Name] = true
@@ -46,33 +47,47 @@ func loadSettings(a *cli.App, cmd *cobra.Command, file string) error {
 	return settingsFromFile(cmd, file, given)
 }
 
-func settingsFromFile(cmd *cobra.Command, file string, given map[string]bool) error {
+// readSettings returns the mapping in a file, or nil if the file has none. It reads the file to its end.
+func readSettings(file string) (top *yaml.Node, err error) {
 	r, err := os.Open(file)
 	if err != nil {
-		return cli.Usagef("--config: %v", err)
+		return nil, cli.Usagef("--config: %v", err)
 	}
 	defer r.Close()
 	data, err := io.ReadAll(io.LimitReader(r, maxSettingsBytes+1))
 	if err != nil {
-		return cli.Usagef("--config %s: %v", file, err)
+		return nil, cli.Usagef("--config %s: %v", file, err)
 	}
 	if len(data) > maxSettingsBytes {
-		return cli.Usagef("--config %s: larger than %d bytes", file, maxSettingsBytes)
+		return nil, cli.Usagef("--config %s: larger than %d bytes", file, maxSettingsBytes)
 	}
-	var doc yaml.Node
-	if err := yaml.Unmarshal(data, &doc); err != nil {
-		return cli.Usagef("--config %s: %v", file, err)
+	for decoder := yaml.NewDecoder(bytes.NewReader(data)); ; {
+		var doc yaml.Node
+		switch err := decoder.Decode(&doc); {
+		case errors.Is(err, io.EOF):
+			return top, nil
+		case err != nil:
+			return nil, cli.Usagef("--config %s: %v", file, err)
+		case len(doc.Content) == 0 || doc.Content[0].Kind == yaml.ScalarNode && doc.Content[0].Value == "":
+			// Templates leave empty documents.
+		case top != nil:
+			return nil, cli.Usagef("--config %s:%d: a second document begins here: remove the line ---, so that all settings are in one", file, doc.Line)
+		case doc.Content[0].Kind != yaml.MappingNode:
+			return nil, cli.Usagef("--config %s:%d: want a mapping of settings, for example `name: n1`", file, doc.Content[0].Line)
+		default:
+			top = doc.Content[0]
+		}
 	}
-	if len(doc.Content) == 0 {
-		return nil
-	}
-	top := doc.Content[0]
-	if top.Kind != yaml.MappingNode {
-		return cli.Usagef("--config %s:%d: want a mapping of settings, for example `name: n1`", file, top.Line)
+}
+
+func settingsFromFile(cmd *cobra.Command, file string, given map[string]bool) error {
+	top, err := readSettings(file)
+	if top == nil {
+		return err
 	}
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(top.Content); i += 2 {
-		key, value := top.Content[i], top.Content[i+1]
+		key, value := unalias(top.Content[i]), unalias(top.Content[i+1])
 		at := fmt.Sprintf("--config %s:%d", file, key.Line)
 		name := strings.ReplaceAll(key.Value, "_", "-")
 		f := cmd.LocalNonPersistentFlags().Lookup(name)
@@ -86,36 +101,18 @@ func settingsFromFile(cmd *cobra.Command, file string, given map[string]bool) er
 		if value.Tag == "!!null" {
 			continue // a null value counts as a missing line
 		}
-		text, err := settingText(value)
+		text, err := settingText(f, value)
 		if err != nil {
 			return cli.Usagef("%s: %s: %v", at, key.Value, err)
 		}
 		if given[name] {
 			continue
 		}
-		if err := cmd.Flags().Set(name, text); err != nil {
+		if err := setSetting(cmd, f, text); err != nil {
 			return cli.Usagef("%s: %s: %v", at, key.Value, err)
 		}
 	}
 	return nil
-}
-
-// settingText returns the value in the form of a flag: a scalar, or a list with commas.
-func settingText(v *yaml.Node) (string, error) {
-	switch v.Kind {
-	case yaml.ScalarNode:
-		return v.Value, nil
-	case yaml.SequenceNode:
-		var items []string
-		for _, item := range v.Content {
-			if item.Kind != yaml.ScalarNode {
-				return "", fmt.Errorf("want plain values in the list (line %d)", item.Line)
-			}
-			items = append(items, item.Value)
-		}
-		return strings.Join(items, ","), nil
-	}
-	return "", fmt.Errorf("want a value or a list")
 }
 
 // settingsFlags are the flags for the settings that a new cluster begins with.

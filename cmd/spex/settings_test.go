@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -23,5 +24,48 @@ func TestNullIsNoSetting(t *testing.T) {
 		if got := cmd.Flags().Lookup(name).Value.String(); got != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
+	}
+}
+
+func TestSettingsAreReadWholeOrRefused(t *testing.T) {
+	for _, c := range []struct{ text, flag, want string }{ // without a flag, want is a part of the error
+		{"name: n1\n---\nauth: on", "", "spex.yaml:2: a second document"},
+		{"name: n1\n---\n---\nauth: on", "", "spex.yaml:3: a second document"},
+		{"name: n1\n...\nauth: on", "", "document start"},
+		{"{name: n1}\nauth: on", "", "spex.yaml: yaml:"},
+		{"  name: n1\nauth: on", "", "document start"},
+		{"---\n# nothing\n---\nauth: on\n---\n", "auth", "on"},
+		{"spec_versions: 010", "spec-versions", "10"},
+		{"shards: 08", "shards", "8"},
+		{"shards: 00", "shards", "0"},
+		{"shards: 0x10", "shards", "16"},
+		{"shards: 1.5", "", "shards: want a whole number"},
+		{"shards: 99999999999999999999", "", "too large"},
+		{"hold_upgrades: no", "hold-upgrades", "false"},
+		{"hold_upgrades: Yes", "hold-upgrades", "true"},
+		{"hold_upgrades: later", "", `want true or false, not "later"`},
+		{"join: |\n  a:1\n  b:1,\n  c:1\n", "join", "[a:1,b:1,c:1]"},
+		{`notify_specs: a, b c, "d, e"`, "notify-specs", `[a,b c,"d, e"]`},
+		{"gossip: &self a:1\njoin: [*self, b:1]", "join", "[a:1,b:1]"},
+		{"data_dir: [a, b]", "", "want one value"},
+		{"data_dir: !env DIR", "", "the tag !env"},
+	} {
+		file := filepath.Join(t.TempDir(), "spex.yaml")
+		if err := os.WriteFile(file, []byte(c.text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		a := &cli.App{Env: func(string) string { return "" }}
+		cmd := newServerCommand(a)
+		err := loadSettings(a, cmd, file)
+		if c.flag == "" {
+			if err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%q: %v, want the error %s", c.text, err, c.want)
+			}
+		} else if got := cmd.Flag(c.flag).Value.String(); got != c.want || err != nil {
+			t.Errorf("%q: %s, %v, want %s", c.text, got, err, c.want)
+		}
+	}
+	if err := newServerCommand(&cli.App{}).ParseFlags([]string{"--config", "auth.yaml", "--config", "node.yaml"}); err == nil {
+		t.Error("the first of two files is ignored")
 	}
 }
