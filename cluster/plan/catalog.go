@@ -11,7 +11,7 @@ import (
 func (p *planner) catalogVoters() int {
 	n := 0
 	for _, node := range p.nodes {
-		if node.State == Active || node.State == Draining {
+		if (node.State == Active || node.State == Draining) && !p.superseded(node) {
 			n++
 		}
 	}

@@ -13,7 +13,10 @@
 // fewer. The shards are spread evenly, with as few new replicas as an even spread allows (see
 // targets). A draining node keeps what it holds and gets nothing new. A node that is
 // decommissioned, or silent for longer than Settings.DeadAfter, loses everything. Silence for a
-// shorter time removes no node.
+// shorter time removes no node, unless another node runs under its name.
+//
+// Repair comes before balance: while a voter of a shard cannot be reached, no voter that can be
+// reached is removed from that shard. A new replica takes the place of the unreachable one, or waits.
 //
 // How a replica moves: the placement table names the new node, which opens an empty replica. Raft
 // adds this replica without a vote. When the replica has kept up with the leader for

@@ -71,6 +71,8 @@ func (p *planner) condition(id string) string {
 		return "is decommissioned"
 	case n.Full:
 		return "has a full disk" + n.disk() + " and has stopped its shards"
+	case p.superseded(n):
+		return "is silent, and another node has its name now"
 	case p.dead(n):
 		return "has been silent for " + length(n.SilentFor) + ", longer than dead-after " + length(p.s.Settings.DeadAfter)
 	case n.State == Draining && n.Short:
@@ -101,10 +103,18 @@ func (n *Node) disk() string {
 
 // reason returns why a replica moves away from a node.
 func (p *planner) reason(from string) string {
-	if p.isEligible[from] {
+	if p.isEligible[from] && p.alive(from) {
 		return "the shards are spread evenly over the nodes"
 	}
 	return p.label(from) + " " + p.condition(from)
+}
+
+// removeCommand returns the command that gives up a node. It has the id, since a name can pass to a new node.
+func (p *planner) removeCommand(id string) string {
+	if p.alive(id) {
+		return "'spex cluster decommission " + id + "'"
+	}
+	return "'spex cluster remove " + id + "'"
 }
 
 // length returns a duration as text, without needless precision.

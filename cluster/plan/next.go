@@ -100,9 +100,9 @@ func (p *planner) silent() []Waiting {
 		if n.Alive {
 			continue
 		}
-		why := p.label(id) + " " + p.condition(id) + ": it is replaced after " + length(p.s.Settings.DeadAfter) + ", or at once when it is removed by hand"
+		why := p.label(id) + " " + p.condition(id) + ": it is replaced after " + length(p.s.Settings.DeadAfter) + ", or at once by " + p.removeCommand(id)
 		if p.s.Settings.DeadAfter <= 0 {
-			why = p.label(id) + " " + p.condition(id) + ": it is replaced when it is removed by hand, as dead-after is off"
+			why = p.label(id) + " " + p.condition(id) + ": it is replaced only by " + p.removeCommand(id) + ", as dead-after is off"
 		}
 		waiting = append(waiting, Waiting{Node: id, Why: why})
 	}

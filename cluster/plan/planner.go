@@ -20,6 +20,8 @@ type planner struct {
 	eligible   []string
 	isEligible map[string]bool
 	labels     map[string]string
+	// running has the names of the nodes that are alive.
+	running map[string]bool
 }
 
 func newPlanner(s State) *planner {
@@ -28,6 +30,7 @@ func newPlanner(s State) *planner {
 		asked:      max(s.Settings.Replicas, 1),
 		nodes:      make(map[string]*Node, len(s.Nodes)),
 		isEligible: make(map[string]bool, len(s.Nodes)),
+		running:    make(map[string]bool, len(s.Nodes)),
 		labels:     make(map[string]string, len(s.Nodes)),
 	}
 	named := make(map[string]int, len(s.Nodes))
@@ -40,6 +43,9 @@ func newPlanner(s State) *planner {
 		}
 		p.nodes[n.ID] = n
 		named[n.Name]++
+		if n.Alive && n.Name != "" {
+			p.running[n.Name] = true
+		}
 	}
 	for id, n := range p.nodes {
 		p.labels[id] = id
@@ -68,10 +74,14 @@ func (p *planner) mayHold(n *Node) bool {
 	return (n.State == Active || n.State == Draining) && !p.dead(n)
 }
 
-// dead reports whether a node has been silent or full for so long that it is replaced.
+// dead reports whether a node has been silent or full for so long that it is replaced, or is superseded.
 func (p *planner) dead(n *Node) bool {
-	return n.Full || !n.Alive && p.s.Settings.DeadAfter > 0 && n.SilentFor >= p.s.Settings.DeadAfter
+	return n.Full || p.superseded(n) || !n.Alive && p.s.Settings.DeadAfter > 0 && n.SilentFor >= p.s.Settings.DeadAfter
 }
+
+// superseded reports whether another node runs under the name of a silent one. Its server has come back
+// without its data, so there is nothing to wait for.
+func (p *planner) superseded(n *Node) bool { return !n.Alive && p.running[n.Name] }
 
 // leaves reports whether a node leaves the cluster for good, or has left it.
 func (p *planner) leaves(id string) bool {
@@ -115,6 +125,17 @@ func (g *Group) quorum() (voters, reachable int) {
 		}
 	}
 	return voters, reachable
+}
+
+// unreachable returns the voters that cannot be reached, sorted.
+func (g *Group) unreachable() (ids []string) {
+	for _, r := range g.Replicas {
+		if r.Voter && !r.Reachable && r.Node != g.Leader {
+			ids = append(ids, r.Node)
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // FailureTolerance returns how many more voters a group may lose and still have a majority. It is

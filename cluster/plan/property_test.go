@@ -20,7 +20,7 @@ func TestEveryChangeIsSafeAndAllEndsWell(t *testing.T) {
 		w.lossy = true
 		for range rapid.IntRange(0, 60).Draw(t, "rounds") {
 			if rapid.IntRange(0, 3).Draw(t, "fault?") == 0 {
-				w.disturb(rapid.IntRange(0, 13).Draw(t, "fault"))
+				w.disturb(rapid.IntRange(0, 14).Draw(t, "fault"))
 			}
 			w.round(t)
 			w.tick(time.Duration(rapid.IntRange(0, 20).Draw(t, "seconds")) * time.Second)
@@ -28,6 +28,39 @@ func TestEveryChangeIsSafeAndAllEndsWell(t *testing.T) {
 		w.heal()
 		w.converge(t)
 		w.checkGoal(t)
+	})
+}
+
+// A node is lost at any moment of a rebalancing, and dead-after never comes. No shard that still counts on it
+// has lost a healthy voter, or has a copy that waits for a vote. If its server is back with an empty disk, no
+// group counts on it in the end.
+func TestRepairComesBeforeBalance(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(rapid.Uint64().Draw(t, "seed"), rapid.IntRange(3, 6).Draw(t, "nodes"),
+			rapid.IntRange(1, 12).Draw(t, "shards"), rapid.IntRange(3, 5).Draw(t, "replicas"))
+		w.s.Settings.DeadAfter = 1000 * time.Hour
+		for range rapid.IntRange(0, 2).Draw(t, "joins") {
+			w.join()
+		}
+		for range rapid.IntRange(0, 8).Draw(t, "rounds") {
+			w.round(t)
+			w.tick(5 * time.Second)
+		}
+		w.node("n1").Alive = false
+		back := rapid.Bool().Draw(t, "back")
+		if back {
+			w.loseDisk(w.node("n1"))
+		}
+		w.converge(t) // checks each removal
+		for _, g := range w.s.Groups {
+			voters, up := votes(g.Replicas)
+			waits := slices.ContainsFunc(g.Replicas, func(r Replica) bool { return !r.Voter && r.Reachable })
+			// A group that wants more voters than nodes are alive keeps the dead one.
+			spare := up < len(w.s.Nodes)-1
+			if up < voters && (back && spare || g.ID != 0 && waits) {
+				t.Fatalf("group %d is not repaired\n%s", g.ID, w)
+			}
+		}
 	})
 }
 
@@ -64,6 +97,10 @@ func (w *world) disturb(kind int) {
 	case 13:
 		if n.NotReady = "it starts"; w.rng.IntN(2) == 0 {
 			n.NotReady = ""
+		}
+	case 14:
+		if len(w.s.Nodes) < 12 {
+			w.loseDisk(n)
 		}
 	}
 	w.settle()

@@ -228,10 +228,10 @@ func (p *planner) advanceReplica(g *Group, target []string, id string, going []s
 		st = p.wait(g, id, label+" has been caught up with "+name+" for "+length(r.CaughtUpFor)+" of "+length(p.s.Settings.Stabilise))
 	default:
 		if why := p.cannotFollow(g, id, target, going, lead); why != "" {
-			st = p.wait(g, id, label+" is caught up with "+name+" and gets no vote yet: "+why)
-		} else {
-			st = p.change(g, rankGoOn, Promote, id, label+" has been caught up for "+length(r.CaughtUpFor))
+			// The copy is complete, and this wait may be long: it must not hold up the repair of other shards.
+			return p.wait(g, id, label+" is caught up with "+name+" and gets no vote yet: "+why)
 		}
+		st = p.change(g, rankGoOn, Promote, id, label+" has been caught up for "+length(r.CaughtUpFor))
 	}
 	st.flows = true
 	return st
@@ -245,7 +245,7 @@ func (p *planner) cannotFollow(g *Group, id string, target, going []string, lead
 	if voters > p.wants(g) {
 		return "there is a voter too many already"
 	}
-	if voters < len(target) || len(going) == 0 {
+	if voters < p.wants(g) || len(going) == 0 {
 		return ""
 	}
 	after := *g
@@ -272,6 +272,9 @@ func (p *planner) dropVoter(g *Group, target, going []string, lead string) step 
 		if !g.mayLose(id) {
 			return p.wait(g, id, name+" keeps "+p.label(id)+" for now ("+p.reason(id)+"): "+p.without(g, id))
 		}
+		if lost := g.unreachable(); g.ID != 0 && len(lost) > 0 && !slices.Contains(lost, id) {
+			return p.wait(g, id, name+" keeps "+p.label(id)+" for now ("+p.reason(id)+"): no healthy replica is deleted while "+p.list(lost)+" cannot be reached")
+		}
 		if id != g.Leader {
 			kind := Remove
 			if g.ID == 0 {
@@ -288,7 +291,7 @@ func (p *planner) dropVoter(g *Group, target, going []string, lead string) step 
 		return step{group: g}
 	}
 	return p.waitAlike(g, going[0], "keeps a replica on "+p.label(going[0])+", which "+p.condition(going[0])+
-		", because no other node can take it and it may return: add a node, or remove that one by hand")
+		", because no other node can take it and it may return: add a node, or run "+p.removeCommand(going[0]))
 }
 
 // without explains why a group cannot do without a voter now: other voters do not keep up.

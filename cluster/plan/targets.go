@@ -11,13 +11,14 @@ import (
 // together, and one new replica outweighs the costs of keeping all others: there are at most 1,024
 // shards of 5 replicas.
 const (
-	costUneven = int64(1) << 36 // for each replica that a node gets, times the node's load
-	costAdd    = int64(1) << 18 // a new replica
-	costSilent = 8              // to keep a replica that cannot be reached
-	costPlaced = 3              // to keep a replica that is not in the configuration yet
-	costLearn  = 2              // to keep a replica without a vote
-	costVoter  = 1              // to keep a voter; a leader costs nothing
-	costGiveUp = int64(1) << 50 // to keep a copy that has not begun, or is not complete, on a node that is away
+	costUneven = int64(1) << 36  // for each replica that a node gets, times the node's load
+	costAdd    = int64(1) << 18  // a new replica
+	costSilent = 8               // to keep a replica that cannot be reached
+	costPlaced = 3               // to keep a replica that is not in the configuration yet
+	costLearn  = 2               // to keep a replica without a vote
+	costVoter  = 1               // to keep a voter; a leader costs nothing
+	costSound  = -int64(1) << 48 // to keep a sound replica of a shard that needs repair; it outweighs any load
+	costGiveUp = int64(1) << 50  // to keep a copy that has not begun, or is not complete, on a node that is away
 	impossible = int64(1) << 60
 )
 
@@ -35,6 +36,24 @@ func (p *planner) giveUp(g *Group, id string) bool {
 	return r == nil || !r.Voter
 }
 
+// needsRepair reports whether a shard has a voter whose node is silent, or serves without that replica.
+// A node that has missed one request, or that starts or stops, does not change where replicas should be.
+func (p *planner) needsRepair(g *Group) bool {
+	return slices.ContainsFunc(g.unreachable(), func(id string) bool {
+		n := p.nodes[id]
+		return n != nil && (!n.Alive || !n.Away && n.NotReady == "")
+	})
+}
+
+// sound reports whether a node has a working replica of a shard, or is about to get one.
+func (p *planner) sound(g *Group, id string) bool {
+	r := g.replica(id)
+	if r != nil && r.Voter {
+		return r.Reachable || id == g.Leader
+	}
+	return p.alive(id) && (r != nil || slices.Contains(g.Placed, id))
+}
+
 // targets returns for every shard the nodes that should hold it, sorted.
 //
 // Among all the ways to put every shard on the required number of nodes, targets chooses the most
@@ -42,6 +61,8 @@ func (p *planner) giveUp(g *Group, id string) bool {
 // is computed again after each step. A shard in the middle of a move has one holder too many, and
 // the replica that was already added need not be added again. The number of replicas still to be
 // added falls with each addition, whatever targets chooses in the next round.
+//
+// Repair comes before balance: a shard that needs repair keeps its sound replicas, however uneven that is.
 //
 // The search is a minimum cost flow from shards to nodes, with a convex cost for the load of a
 // node. It assigns replicas one after another along cheapest paths, and a path may move replicas of
@@ -54,8 +75,12 @@ func (p *planner) targets() map[uint32][]string {
 	sp := newSpread(len(p.eligible))
 	for _, g := range p.shards {
 		cost := make([]int64, len(p.eligible))
+		repair := p.needsRepair(g)
 		for v, id := range p.eligible {
 			cost[v] = p.costOf(g, id, proposal)
+			if repair && p.sound(g, id) {
+				cost[v] += costSound
+			}
 		}
 		sp.add(cost)
 	}

@@ -312,6 +312,9 @@ func (w *world) unsafeLoss(g *Group, id string, asked int) string {
 	if g.ID != 0 && r.Reachable && w.node(id).State == Decommissioning && len(g.Replicas) <= min(asked, w.holders()) {
 		return "is alive, and no node has taken its place"
 	}
+	if voters, up := votes(g.Replicas); g.ID != 0 && r.Reachable && up < voters {
+		return "is healthy, and the shard has a dead replica"
+	}
 	// A replica that answers but is behind cannot commit the next entry.
 	current := slices.Clone(g.Replicas)
 	for i := range current {
@@ -329,18 +332,29 @@ func (w *world) unsafeLoss(g *Group, id string, asked int) string {
 		return "is alive, and fewer failures are survived without it"
 	}
 	n := w.node(id)
-	away := n.State == Decommissioning || n.State == Removed || n.Full || n.SilentFor >= w.s.Settings.DeadAfter
+	away := n.State == Decommissioning || n.State == Removed || n.Full || w.superseded(*n) || n.SilentFor >= w.s.Settings.DeadAfter
 	if g.ID != 0 && !away && voters <= min(asked, w.holders()) {
 		return "is not to go, and there is no voter too many"
 	}
 	return ""
 }
 
+// loseDisk lets the server of a node come back as a new node with the same name.
+func (w *world) loseDisk(n *Node) {
+	n.Alive = false
+	w.join()
+	w.s.Nodes[len(w.s.Nodes)-1].Name = n.Name
+}
+
+func (w *world) superseded(n Node) bool {
+	return !n.Alive && slices.ContainsFunc(w.s.Nodes, func(other Node) bool { return other.Alive && other.Name == n.Name })
+}
+
 // holders counts the nodes that may hold shards.
 func (w *world) holders() int {
 	k := 0
 	for _, n := range w.s.Nodes {
-		if (n.State == Active || n.State == Draining) && !n.Full && n.SilentFor < w.s.Settings.DeadAfter {
+		if (n.State == Active || n.State == Draining) && !n.Full && !w.superseded(n) && n.SilentFor < w.s.Settings.DeadAfter {
 			k++
 		}
 	}
