@@ -18,6 +18,28 @@ type Limit struct {
 	Source string
 	// group is the cgroup that sets the limit. It is nil if the limit is for this process alone.
 	group *cgroup
+	// search is how the limit was found. It is zero for a limit that does not come from FindLimit.
+	search search
+}
+
+// search has the parameters of findLimit.
+type search struct {
+	root    string
+	setting uint64
+	goLimit int64
+}
+
+// current finds the limit again: that of a container can change while it runs. It returns l if there is none
+// now, as when the process has too many open files.
+func (l Limit) current() Limit {
+	if l.search.root == "" {
+		return l
+	}
+	now := findLimit(l.search.root, l.search.setting, l.search.goLimit)
+	if now.Bytes == 0 {
+		return l
+	}
+	return now
 }
 
 // The sources of a limit.
@@ -45,11 +67,12 @@ func findLimit(root string, setting uint64, goLimit int64) Limit {
 	switch {
 	case setting != 0:
 		if below(setting) {
-			return Limit{Bytes: setting, Source: sourceSetting}
+			found = Limit{Bytes: setting, Source: sourceSetting}
 		}
 	case goLimit > 0 && goLimit != math.MaxInt64 && below(uint64(goLimit)):
-		return Limit{Bytes: uint64(goLimit), Source: sourceGoRuntime}
+		found = Limit{Bytes: uint64(goLimit), Source: sourceGoRuntime}
 	}
+	found.search = search{root, setting, goLimit}
 	return found
 }
 

@@ -17,6 +17,8 @@ import (
 // use. Only one goroutine may use a Process.
 type Process struct {
 	limit Limit
+	// searched is when the limit was last found again.
+	searched time.Time
 	// soft is the limit that the Go runtime has, 0 if the Process leaves it alone.
 	soft uint64
 
@@ -52,6 +54,8 @@ const (
 	// collectShare of the time.
 	collectPause = 10 * time.Second
 	collectShare = 50
+	// searchEvery is how often a Process looks whether its limit has changed.
+	searchEvery = 5 * time.Second
 )
 
 // NewProcess returns a Process for a limit. Unless the limit comes from GOMEMLIMIT, the Process sets the
@@ -85,6 +89,9 @@ type reading struct {
 // Measure returns the limit, and how much of it is free. Garbage counts as free, also if it has not been
 // collected.
 func (p *Process) Measure() (store.Usage, error) {
+	if time.Since(p.searched) >= searchEvery {
+		p.limit, p.searched = p.limit.current(), time.Now()
+	}
 	r := p.read()
 	if p.isStale(r) {
 		begin := time.Now()
@@ -157,6 +164,10 @@ func (p *Process) resident() (uint64, bool) {
 // for it.
 func (p *Process) steer(r reading) {
 	if p.limit.Source == sourceGoRuntime {
+		if p.soft != 0 { // the limit of the container was below GOMEMLIMIT until now
+			p.soft = 0
+			debug.SetMemoryLimit(int64(p.limit.Bytes))
+		}
 		return
 	}
 	limit := p.limit.Bytes

@@ -1,9 +1,14 @@
 package memwatch
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // Garbage counts as free memory, and memory in use does not.
@@ -37,4 +42,23 @@ func TestProcessMeasuresWhatIsInUse(t *testing.T) {
 	if before < during+least || after < during+least {
 		t.Errorf("%d MiB were free, %d with %d MiB in use, and %d afterwards", before>>20, during>>20, size>>20, after>>20)
 	}
+}
+
+func TestProcessFollowsTheLimitOfItsContainer(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	const file, goLimit = "sys/fs/cgroup/memory.max", 3000 * mib
+	root := tree(t, map[string]string{"proc/meminfo": meminfo, "proc/self/mountinfo": mountV2, "proc/self/cgroup": "0::/\n", file: "1073741824"})
+	synctest.Test(t, func(t *testing.T) {
+		p := NewProcess(findLimit(root, 0, goLimit))
+		for _, limit := range []uint64{2048 * mib, 512 * mib, 4096 * mib} {
+			if err := os.WriteFile(filepath.Join(root, file), fmt.Appendln(nil, limit), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(searchEvery)
+			want := min(limit, goLimit)
+			if u, err := p.Measure(); err != nil || u.TotalBytes != want || p.SoftLimit() > want || p.SoftLimit() < want*3/4 {
+				t.Errorf("with a limit of %d: %+v, %v, and %d for the runtime", limit, u, err, p.SoftLimit())
+			}
+		}
+	})
 }
