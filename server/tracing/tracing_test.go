@@ -44,13 +44,31 @@ func TestOff(t *testing.T) {
 
 func TestFromEnvironment(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://127.0.0.1:1")
-	for protocol, good := range map[string]bool{"": true, "grpc": true, "http/protobuf": true, "carrier pigeon": false} {
-		t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", protocol)
-		on, err := FromEnvironment(t.Context(), "n1", "v1", slog.New(slog.DiscardHandler))
-		if (on != nil) != good || (err == nil) != good || err != nil && !strings.Contains(err.Error(), "OTEL_EXPORTER_OTLP_PROTOCOL") {
-			t.Errorf("%q: %v, %v", protocol, on, err)
-		}
-		on.Close(t.Context()) // there are no spans to send
+	for _, c := range []struct {
+		name, value   string
+		traces, warns bool
+	}{
+		{"OTEL_EXPORTER_OTLP_PROTOCOL", "", true, false},
+		{"OTEL_EXPORTER_OTLP_PROTOCOL", "gRPC", true, false},
+		{"OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf", true, false},
+		{"OTEL_EXPORTER_OTLP_PROTOCOL", "http/json", true, false},
+		{"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "carrier pigeon", true, true},
+		{"OTEL_SDK_DISABLED", "True", false, false},
+		{"OTEL_SDK_DISABLED", "1", true, true},
+		{"OTEL_TRACES_EXPORTER", "None", false, false},
+		{"OTEL_TRACES_EXPORTER", "otlp, zipkin", true, true},
+		{"OTEL_RESOURCE_ATTRIBUTES", "zone=a,rack", true, true},
+		{"OTEL_TRACES_SAMPLER", "xray", true, true},
+	} {
+		t.Run(c.name+"="+c.value, func(t *testing.T) {
+			t.Setenv(c.name, c.value)
+			var log bytes.Buffer
+			on, err := FromEnvironment(t.Context(), "n1", "v1", slog.New(slog.NewTextHandler(&log, nil)))
+			on.Close(t.Context()) // there are no spans to send
+			if err != nil || (on != nil) != c.traces || strings.Contains(log.String(), c.name) != c.warns {
+				t.Errorf("%v, %v, log: %s", on, err, &log)
+			}
+		})
 	}
 }
 
