@@ -25,6 +25,7 @@ func read(text, name string, opts Options) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	defer l.Close()
 	out, err := render(l)
 	if err != nil {
 		return out, err

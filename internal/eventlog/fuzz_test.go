@@ -16,6 +16,7 @@ func checkLog(t *testing.T, data []byte, name string, opts Options) {
 		checkError(t, err)
 		return
 	}
+	defer l.Close()
 	seen := make(map[string]bool)
 	for c, err := range l.Cases() {
 		if err != nil {

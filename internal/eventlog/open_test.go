@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -143,6 +144,9 @@ func TestArchiveFromAPipe(t *testing.T) {
 	l, err := New(strings.NewReader(zipped("l.csv", "c,a,t\n1,A,2024-01-01\n")), "-", Options{Columns: short})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if named, _ := os.ReadDir(os.TempDir()); len(named) > 0 && runtime.GOOS != "windows" {
+		t.Errorf("a process that is killed now leaves %v", named)
 	}
 	if got, err := render(l); err != nil || got != "1: A@2\n" {
 		t.Errorf("got %v, %q", err, got)

@@ -156,7 +156,11 @@ func (l *Log) openArchive(file *os.File, br *bufio.Reader) (*archive, error) {
 		if err != nil {
 			return nil, l.fail(0, err, "cannot be unpacked", "")
 		}
-		l.close = append(l.close, closerFunc(func() error { return errors.Join(spool.Close(), os.Remove(spool.Name())) }))
+		// Without a name the file goes with the process, however that ends. Windows removes only closed files.
+		if os.Remove(spool.Name()) != nil {
+			l.close = append(l.close, closerFunc(func() error { return os.Remove(spool.Name()) }))
+		}
+		l.close = append(l.close, spool)
 		if a.size, err = io.Copy(spool, io.LimitReader(br, maxSpool+1)); err != nil {
 			return nil, l.fail(0, err, "cannot be unpacked", "")
 		}
