@@ -79,3 +79,21 @@ func TestPagesAreWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// A proxy may serve the console under a path.
+func TestNoAddressBeginsAtTheRoot(t *testing.T) {
+	rooted := regexp.MustCompile("(?:[\"'`]|url\\()/\\w+[/.]")
+	err := fs.WalkDir(assets, ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		text, err := assets.ReadFile(path)
+		if found := rooted.Find(text); found != nil {
+			t.Errorf("%s has %s", path, found)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,4 +1,8 @@
 // The calls of the public API over HTTP. The console has no others.
+// Their paths are relative, since a proxy may serve the console under a path.
+
+// own returns a key of the browser's storage for this console alone: other clusters may be under other paths of the host.
+export const own = key => key + new URL('.', location.href).pathname.slice(0, -1);
 
 const store = {
   get: key => { try { return sessionStorage.getItem(key) || ''; } catch { return ''; } },
@@ -6,8 +10,8 @@ const store = {
 };
 
 export const settings = {
-  get token() { return store.get('spex-token'); },
-  set token(value) { store.set('spex-token', value); },
+  get token() { return store.get(own('spex-token')); },
+  set token(value) { store.set(own('spex-token'), value); },
   get namespace() { return new URLSearchParams(location.hash.split('?')[1]).get('ns') || 'default'; },
 };
 
@@ -60,7 +64,7 @@ const query = fields => {
   return text && '?' + text;
 };
 
-const space = () => `/v1/namespaces/${encodeURIComponent(settings.namespace)}`;
+const space = () => `v1/namespaces/${encodeURIComponent(settings.namespace)}`;
 const at = (kind, id) => `${space()}/${kind}/${encodeURIComponent(id)}`;
 
 export const api = {
@@ -74,9 +78,9 @@ export const api = {
   reject: (name, body) => call('POST', `${at('models', name)}/reject`, body),
   instances: (fields, signal) => call('GET', `${space()}/instances${query(fields)}`, null, signal),
   steps: (id, fields, signal) => call('GET', `${at('instances', id)}/history${query(fields)}`, null, signal),
-  status: signal => call('GET', '/v1/cluster/status', null, signal),
-  caller: signal => call('GET', '/v1/caller', null, signal),
-  plan: signal => call('GET', '/v1/cluster/plan', null, signal),
+  status: signal => call('GET', 'v1/cluster/status', null, signal),
+  caller: signal => call('GET', 'v1/caller', null, signal),
+  plan: signal => call('GET', 'v1/cluster/plan', null, signal),
   watchPath: fields => `${space()}/reports:watch${query(fields)}`,
 };
 

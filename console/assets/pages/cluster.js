@@ -1,7 +1,7 @@
 // Whether the cluster is healthy, what it survives, what moves, and what to do.
 
 import { h, name } from '../dom.js';
-import { api } from '../api.js';
+import { api, own } from '../api.js';
 import { bytes, count, list, number } from '../format.js';
 import { command, headline, table } from '../parts.js';
 
@@ -24,7 +24,7 @@ export const latest = {
 };
 
 // others returns the addresses at which other servers had the console when one last answered.
-const store = 'spex-servers';
+const store = own('spex-servers');
 export const others = () => { try { return JSON.parse(localStorage.getItem(store)) || []; } catch { return []; } };
 const remember = status => {
   const list = status.nodes.filter(n => n.http_address && n.id !== status.node_id).map(n => [n.name, `${location.protocol}//${n.http_address}/`]);
@@ -38,6 +38,9 @@ export const load = async (_, signal) => {
   return { status, plan };
 };
 
+// label is the name of a node, or its id if another has that name too, as after a lost disk.
+const label = (status, node) => status.nodes.some(n => n.id !== node.id && n.name === node.name) ? node.id : node.name;
+
 const survives = n => n <= 0 ? 'one more loss may stop a shard' : n === 1 ? 'survives the loss of any node' : `survives the loss of any ${n} nodes`;
 
 // health is the one judgement about a cluster that all pages show.
@@ -50,10 +53,10 @@ export function health(status) {
   const heavy = status.nodes.filter(n => ['MEMORY_LEVEL_LOW', 'MEMORY_LEVEL_STOP', 'MEMORY_LEVEL_FULL'].includes(n.memory?.level));
   const alarms = status.nodes.flatMap(n => n.alarms.map(a => `${n.name}: ${a}`));
   const line = `${count(status.nodes.length, 'node')}, ${count(status.shards.length, 'shard')}, ${survives(least)}`;
-  const names = nodes => list(nodes.map(n => n.name));
+  const names = nodes => list(nodes.map(n => label(status, n)));
   if (leaderless.length) return { kind: 'violates', title: `${count(leaderless.length, 'shard')} without a leader`, line, what: 'Steps of these shards wait. Start the servers that do not answer.' };
-  if (lost.length) return { kind: 'violates', title: `${names(lost)} ${lost.length > 1 ? 'do' : 'does'} not answer`, line, what: 'Start the server again with the same data directory. If it is lost for good, remove it:', run: `spex cluster remove ${lost[0].name}` };
-  if (full.length) return { kind: 'violates', title: `The disk of ${names(full)} is nearly full`, line, what: 'Free some space, or move its replicas away:', run: `spex cluster decommission ${full[0].name}` };
+  if (lost.length) return { kind: 'violates', title: `${names(lost)} ${lost.length > 1 ? 'do' : 'does'} not answer`, line, what: 'Start the server again with the same data directory. If it is lost for good, remove it:', run: `spex cluster remove ${lost[0].id}` };
+  if (full.length) return { kind: 'violates', title: `The disk of ${names(full)} is nearly full`, line, what: 'Free some space, or move its replicas away:', run: `spex cluster decommission ${label(status, full[0])}` };
   if (heavy.length) return { kind: 'violates', title: `${names(heavy)} ${heavy.length > 1 ? 'are' : 'is'} nearly out of memory`, line, what: 'Delete instances, add a node, or give the nodes more memory.' };
   if (halted.length) return { kind: 'violates', title: `${count(halted.length, 'replica')} has stopped`, line, what: 'The log of its node says why.' };
   if (alarms.length) return { kind: 'violates', title: alarms[0], line };
@@ -81,7 +84,7 @@ export function view({ status, plan }) {
   return h('div', null, headline(well.kind, well.title, [well.line, '.'], well.what ? h('div.aside', null, h('b', null, 'What to do'), h('span', null, well.what), well.run ? h('code', null, well.run) : null) : null),
     h('section', null, h('h2', null, 'Nodes'), table([['Node'], ['State'], ['For programs', 'wide'], ['Replicas', 'number'], ['Leads', 'number'], ['Clock', 'number.wide'], ['Disk', 'wide'], ['Version', 'wide']], status.nodes.map(n => ({
       key: n.id, class: n.reachable ? '' : 'odd',
-      cells: [h('b', null, name(n.name)), n.reachable ? (n.state || '').replace('NODE_STATE_', '').toLowerCase() || 'active' : h('span.violates', null, '✕ does not answer'), h('code', null, n.client_address), n.replicas, n.leaders,
+      cells: [h('b', null, name(label(status, n))), n.reachable ? (n.state || '').replace('NODE_STATE_', '').toLowerCase() || 'active' : h('span.violates', null, '✕ does not answer'), h('code', null, n.client_address), n.replicas, n.leaders,
         n.reachable && n.clock_offset ? `${Math.round(parseFloat(n.clock_offset) * 1000)} ms` : '', Number(n.space?.total_bytes) ? `${bytes(n.space.free_bytes)} of ${bytes(n.space.total_bytes)} free` : '', name(n.version)],
     })))),
     h('section', null, h('h2', null, 'What moves', plan?.paused ? h('small', null, 'paused') : null),
@@ -89,7 +92,7 @@ export function view({ status, plan }) {
       plan?.waiting.length ? h('ul', null, plan.waiting.slice(0, 10).map(w => h('li', null, name(w.why)))) : null,
       !moving.length && !plan?.waiting.length ? h('p.quiet', null, 'Nothing. Each replica is where it belongs.') : null),
     h('section', null, h('h2', null, 'Shards', h('small', null, '● leads  ○ follows  ◌ copies  ✕ lost')),
-      h('div.scroll', null, table([['Shard'], ...status.nodes.map(n => [n.name, 'replica']), ['Survives', 'number'], ['Instances', 'number'], ['Awaiting', 'number.wide'], ['Term', 'number.wide']], groups.map(g => ({
+      h('div.scroll', null, table([['Shard'], ...status.nodes.map(n => [label(status, n), 'replica']), ['Survives', 'number'], ['Instances', 'number'], ['Awaiting', 'number.wide'], ['Term', 'number.wide']], groups.map(g => ({
         key: g.id, class: g.leader ? '' : 'odd',
         cells: [g.id || 'catalog', ...status.nodes.map(n => replica(g, n)), g.failure_tolerance ?? '', g.id ? number(g.instances) : '', g.id ? g.awaiting : '', g.term],
       }))))),
