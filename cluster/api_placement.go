@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -178,7 +179,7 @@ func (n *Node) findNode(ctx context.Context, ref string) (*statev1.Node, error) 
 		case len(named) == 1:
 			return named[0], nil
 		case len(named) > 1:
-			return nil, fsm.Errorf(invalidArgument, "%d nodes are named %q: give the id of one, for example %s", len(named), ref, named[0].GetId())
+			return nil, fsm.Errorf(invalidArgument, "%d nodes are named %q: give the id of one: %s", len(named), ref, n.tellApart(ctx, named))
 		case refreshed:
 			return nil, fsm.Errorf(typesv1.Reason_REASON_NODE_NOT_FOUND, "the cluster has no node with the id or name %q", ref)
 		}
@@ -186,6 +187,19 @@ func (n *Node) findNode(ctx context.Context, ref string) (*statev1.Node, error) 
 			return nil, err
 		}
 	}
+}
+
+// tellApart lists the ids of nodes, and says which of them respond.
+func (n *Node) tellApart(ctx context.Context, nodes []*statev1.Node) string {
+	var list []string
+	for i, response := range n.askAll(ctx, nodes, false) {
+		state := " (runs)"
+		if response == nil {
+			state = " (does not respond)"
+		}
+		list = append(list, nodes[i].GetId()+state)
+	}
+	return strings.Join(list, ", ")
 }
 
 // answers reports whether a node answers its peers now.

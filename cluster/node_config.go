@@ -24,6 +24,8 @@ type NodeConfig struct {
 	Version string
 	// HTTPAddress is where this node answers HTTP; empty if it does not.
 	HTTPAddress string
+	// Alarms returns problems of the server around the node, a sentence each, for the status. It may be nil.
+	Alarms func() []string
 	// Store holds the Raft groups. The owner of the store closes it after the node has closed.
 	Store *store.Store
 	// Attach adds the transport to a group's configuration, which is complete otherwise.

@@ -24,6 +24,9 @@ func (n *Node) localStatus(hash bool, groups ...uint32) *peerv1.StatusResponse {
 	if resp.ClockOffsetNanos, alarm = n.clock.status(); alarm != "" {
 		resp.Alarms = append(resp.Alarms, alarm)
 	}
+	if n.cfg.Alarms != nil {
+		resp.Alarms = append(resp.Alarms, n.cfg.Alarms()...)
+	}
 	if asked(store.CatalogGroup) {
 		if _, leading := n.catalog.group.Leading(); leading && n.catalog.machine.CheckLoaded() != nil {
 			resp.Alarms = append(resp.Alarms, "the cluster refuses programs, since a restore has not finished: run `spex restore BACKUP` again, or `spex restore --cancel`")

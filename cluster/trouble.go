@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,6 +40,18 @@ func (n *Node) setNotReady(why string) {
 // and "" if there are none. Such a node reaches no majority of these groups. It may be cut off, or the
 // others may be down: it cannot tell.
 func (n *Node) Trouble() string { return n.leaderless.describe(time.Now()) }
+
+// Unopened returns which of its shards this node cannot open, for example because of a damaged file or a
+// full disk, and "" if there are none. The causes are left out, since health checks need no token.
+func (n *Node) Unopened() string {
+	n.mu.Lock()
+	ids := slices.Collect(maps.Keys(n.refused))
+	n.mu.Unlock()
+	if ids = slices.DeleteFunc(ids, func(id uint32) bool { return !n.placedHere(id) }); len(ids) == 0 {
+		return ""
+	}
+	return "it cannot open " + listGroups(ids) + ": its log and `spex cluster status` say why"
+}
 
 // leaderless follows since when the groups of a node have no leader.
 type leaderless struct {
@@ -95,6 +108,11 @@ func (l *leaderless) describe(now time.Time) string {
 	if len(ids) == 0 {
 		return ""
 	}
+	return "it reaches no leader of " + listGroups(ids) + ": most nodes that vote there are down or cut off"
+}
+
+// listGroups sorts ids, and names the first of these groups.
+func listGroups(ids []uint32) string {
 	slices.Sort(ids)
 	const most = 8
 	names := make([]string, 0, most)
@@ -108,5 +126,5 @@ func (l *leaderless) describe(now time.Time) string {
 	if more := len(ids) - most; more > 0 {
 		names = append(names, fmt.Sprintf("%d more", more))
 	}
-	return "it reaches no leader of " + strings.Join(names, ", ") + ": most nodes that vote there are down or cut off"
+	return strings.Join(names, ", ")
 }

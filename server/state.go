@@ -17,7 +17,7 @@ func (s *Server) state() string {
 	}
 	select {
 	case <-s.ready:
-		return node.Trouble()
+		return cmp.Or(node.Unopened(), node.Trouble())
 	default:
 		return cmp.Or(node.NotReady(), "it is starting")
 	}

@@ -403,7 +403,7 @@ func healthyStatus() *spexv1.GetStatusResponse {
 	for i, name := range names {
 		out.Nodes = append(out.Nodes, &spexv1.NodeStatus{
 			Id: name + "-0001", Name: name, ClientAddress: "127.0.0.1:730" + name[1:], PeerAddress: "127.0.0.1:750" + name[1:],
-			Gossip: "alive", Reachable: true, Version: "v1.0.0", Replicas: 2, Leaders: uint32(i % 2), CatalogVoter: true,
+			Gossip: "alive", Reachable: true, Version: "v1.0.0", FeatureLevel: fakeLevel, Replicas: 2, Leaders: uint32(i % 2), CatalogVoter: true,
 		})
 	}
 	group := func(id uint32, leader int, term, applied uint64) *spexv1.ShardStatus {

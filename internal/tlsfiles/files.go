@@ -68,6 +68,9 @@ func (f *Files) Current() *Set { return f.current.Load() }
 // Ends returns when this side can no longer connect unless its files are replaced, and the file that ends then.
 func (f *Files) Ends() (file string, at time.Time) { return f.Current().ends() }
 
+// Alarms returns a sentence for each certificate in use that is about to end, or has ended.
+func (f *Files) Alarms() []string { return f.Current().alarms(f.opts.Now()) }
+
 func (f *Files) load() (*Set, error) {
 	c, err := f.names.read()
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -103,6 +105,9 @@ func (s *Set) parseCertificate(c contents) error {
 	return nil
 }
 
+// certificateBegins finds the first line of a certificate, unless that is commented out.
+var certificateBegins = regexp.MustCompile(`(?m)^[^#\n]*-----BEGIN CERTIFICATE-----`)
+
 // certificates returns the certificates of a PEM file, at least one. A file that ends within a
 // certificate is an error: somebody may still be writing it.
 func certificates(file string, data []byte) ([]*x509.Certificate, error) {
@@ -120,6 +125,10 @@ func certificates(file string, data []byte) ([]*x509.Certificate, error) {
 	}
 	if bytes.Contains(rest, []byte("-----BEGIN")) {
 		return nil, fmt.Errorf("%s: the file ends within a certificate", file)
+	}
+	// pem.Decode skips what it cannot read.
+	if begun := len(certificateBegins.FindAll(data, -1)); begun > len(list) {
+		return nil, fmt.Errorf("%s: only %d of its %d certificates can be read: look for missing lines, and for characters before -----BEGIN", file, len(list), begun)
 	}
 	if len(list) == 0 {
 		return nil, fmt.Errorf("%s: there is no certificate in PEM form", file)
@@ -141,20 +150,41 @@ func (s *Set) inTime(now time.Time) error {
 	return nil
 }
 
-// ends returns when this side can no longer connect, and the file that ends then. Of the
+// needed yields the certificates without which this side cannot connect, each with its file. Of the
 // authorities, the last one to expire counts, since the others may be former ones.
-func (s *Set) ends() (file string, at time.Time) {
-	if s.Certificate != nil {
-		file, at = s.names.Cert, s.Certificate.Leaf.NotAfter
+func (s *Set) needed(yield func(file string, c *x509.Certificate) bool) {
+	if s.Certificate != nil && !yield(s.names.Cert, s.Certificate.Leaf) {
+		return
 	}
-	var last time.Time
-	for _, a := range s.Authorities {
-		if a.NotAfter.After(last) {
-			last = a.NotAfter
+	if len(s.Authorities) > 0 {
+		yield(s.names.CA, slices.MaxFunc(s.Authorities, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }))
+	}
+}
+
+// ends returns when this side can no longer connect, and the file that ends then.
+func (s *Set) ends() (file string, at time.Time) {
+	for name, c := range s.needed {
+		if at.IsZero() || c.NotAfter.Before(at) {
+			file, at = name, c.NotAfter
 		}
 	}
-	if !last.IsZero() && (at.IsZero() || last.Before(at)) {
-		file, at = s.names.CA, last
-	}
 	return file, at
+}
+
+// A certificate is about to end in the last quarter of its life, within these bounds. Issuers renew
+// short-lived certificates before that, usually after two thirds.
+const leastAlarm, mostAlarm = 10 * time.Minute, 7 * 24 * time.Hour
+
+// alarms returns a sentence for each needed certificate that is about to end, or has ended.
+func (s *Set) alarms(now time.Time) (list []string) {
+	for file, c := range s.needed {
+		left, verb := c.NotAfter.Sub(now), "expires"
+		if left < 0 {
+			verb = "expired"
+		}
+		if left < min(max(c.NotAfter.Sub(c.NotBefore)/4, leastAlarm), mostAlarm) {
+			list = append(list, fmt.Sprintf("the certificate in %s %s on %s: replace the file, no restart is needed", file, verb, day(c.NotAfter)))
+		}
+	}
+	return list
 }

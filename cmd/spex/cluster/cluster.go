@@ -90,6 +90,7 @@ func hashConflict(g shardJSON) (a, b replicaJSON, differ bool) {
 }
 
 func drawStatus(w io.Writer, p cli.Painter, s StatusJSON, hash bool) {
+	s = s.withoutSharedNames()
 	name := s.ClusterName
 	if name == "" {
 		name = "cluster"

@@ -59,6 +59,7 @@ decommission' and 'spex cluster remove', as long as the cluster has not forgotte
 func newClusterDecommissionCommand(a *cli.App) *cobra.Command {
 	wait := waiter{done: "is forgotten"}
 	var fewer bool
+	var sure consent
 	cmd := &cobra.Command{
 		Use:   "decommission NODE",
 		Short: "Move everything away from a node, and forget it",
@@ -76,17 +77,22 @@ lose a replica. The command refuses that without --fewer-replicas; add a node fi
 				if err := checkDecommission(cmd.Context(), c, args[0], fewer); err != nil {
 					return err
 				}
+				if err := sure.ask(cmd.Context(), a, c, without(args[0])); err != nil {
+					return err
+				}
 				return changeNodeState(cmd.Context(), a, c, args[0], spexv1.NodeState_NODE_STATE_DECOMMISSIONING, wait)
 			})
 		},
 	}
 	wait.flags(cmd, "wait until the node holds nothing and is forgotten")
+	sure.flags(cmd)
 	cmd.Flags().BoolVar(&fewer, "fewer-replicas", false, "go ahead even if the shards then have fewer replicas than they should")
 	return cmd
 }
 
 func newClusterRemoveCommand(a *cli.App) *cobra.Command {
 	wait := waiter{done: "is forgotten"}
+	var sure consent
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Replace a lost node at once, and forget it",
@@ -97,7 +103,8 @@ and the node can still come back.
 
 The cluster never lets a removed node in again: delete its data directory before you
 start a server there, which then joins as a new node. The command does not remove a node
-that still responds; use 'spex cluster decommission' for that.
+that still responds; use 'spex cluster decommission' for that. Of two nodes with the
+same name, it removes the one that does not respond.
 
 The command does not repair a shard that has lost the majority of its replicas: such a
 shard stays as it is.`,
@@ -105,14 +112,19 @@ shard stays as it is.`,
 		Args:    oneNode,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
-				if err := checkRemove(cmd.Context(), c, args[0]); err != nil {
+				node, err := checkRemove(cmd.Context(), c, args[0])
+				if err != nil {
 					return err
 				}
-				return changeNodeState(cmd.Context(), a, c, args[0], spexv1.NodeState_NODE_STATE_REMOVED, wait)
+				if err := sure.ask(cmd.Context(), a, c, without(node)); err != nil {
+					return err
+				}
+				return changeNodeState(cmd.Context(), a, c, node, spexv1.NodeState_NODE_STATE_REMOVED, wait)
 			})
 		},
 	}
 	wait.flags(cmd, "wait until the node is replaced and forgotten")
+	sure.flags(cmd)
 	return cmd
 }
 
@@ -213,11 +225,13 @@ func newPauseCommand(a *cli.App, paused bool, cmd *cobra.Command) *cobra.Command
 func newClusterPlacementCommand(a *cli.App) *cobra.Command {
 	var deadAfter time.Duration
 	var replicas uint32
+	var sure consent
 	cmd := &cobra.Command{
 		Use:   "placement",
 		Short: "Show and change the rules for placing replicas",
 		Long: `Show how many replicas each shard should have, how long a node may be silent before its
-replicas are replaced, and whether the placement is paused. The flags change the first two.`,
+replicas are replaced, and whether the placement is paused. The flags change the first two.
+At a terminal the command asks before it lowers the number of replicas.`,
 		Example: `  spex cluster placement
   spex cluster placement --dead-after 30m
   spex cluster placement --replicas 5`,
@@ -237,6 +251,11 @@ replicas are replaced, and whether the placement is paused. The flags change the
 				change.Replicas = &replicas
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
+				if change.Replicas != nil {
+					if err := sure.ask(cmd.Context(), a, c, func(*spexv1.GetStatusResponse) int { return int(replicas) }); err != nil {
+						return err
+					}
+				}
 				changed := false
 				if change != (client.PlacementChange{}) {
 					resp, err := c.SetPlacement(cmd.Context(), change)
@@ -262,6 +281,7 @@ replicas are replaced, and whether the placement is paused. The flags change the
 	}
 	cli.DurationVar(cmd.Flags(), &deadAfter, "dead-after", 0, "replace the replicas of a node after this `time` of silence; 0 restores the default; if it is shorter than a restart, each restart copies data")
 	cmd.Flags().Uint32Var(&replicas, "replicas", 0, "`number` of nodes that should hold each shard")
+	sure.flags(cmd)
 	return cmd
 }
 
@@ -294,6 +314,9 @@ func changeNodeState(ctx context.Context, a *cli.App, c *client.Client, node str
 	}
 	return a.Emit(out, func(w io.Writer, p cli.Painter) {
 		label := nodeLabel(out.NodeID, out.NodeName)
+		if node == out.NodeID && state == spexv1.NodeState_NODE_STATE_REMOVED {
+			label = node // its name may belong to a new node
+		}
 		already := ""
 		if !out.Changed {
 			already = ", as it was before"
@@ -392,14 +415,14 @@ func are(n int, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// checkRemove returns an error if the node still answers, since such a node is not lost.
-func checkRemove(ctx context.Context, c *client.Client, node string) error {
+// checkRemove returns the node to remove, or an error if it still answers, since such a node is not lost.
+func checkRemove(ctx context.Context, c *client.Client, node string) (string, error) {
 	s, err := c.Status(ctx, false)
 	if err != nil {
-		return err
+		return "", err
 	}
 	if n := findNode(s, node); n.GetReachable() {
-		return cli.AnswerNo("%s still answers, and 'remove' is only for lost nodes: use 'spex cluster decommission %s', which moves its replicas away first, or stop its server", nodeLabel(n.GetId(), n.GetName()), node)
+		return "", cli.AnswerNo("%s still answers, and 'remove' is only for lost nodes: use 'spex cluster decommission %s', which moves its replicas away first, or stop its server", nodeLabel(n.GetId(), n.GetName()), node)
 	}
-	return nil
+	return lostNamesake(s, node), nil
 }

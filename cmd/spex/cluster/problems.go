@@ -14,9 +14,11 @@ func statusProblems(s StatusJSON) []string {
 	if s.AwaitingRestore {
 		problems = append(problems, "the cluster waits for a restore, and refuses programs: run `spex restore BACKUP --tokens`, or `spex restore --start-empty`")
 	}
-	for _, n := range s.Nodes {
+	named := s.Nodes
+	s = s.withoutSharedNames()
+	for i, n := range s.Nodes {
 		if !n.Reachable {
-			problems = append(problems, fmt.Sprintf("node %s does not answer", nodeLabel(n.ID, n.Name)))
+			problems = append(problems, silenceProblem(named[i], named))
 		}
 		for _, alarm := range n.Alarms {
 			problems = append(problems, fmt.Sprintf("node %s: %s", nodeLabel(n.ID, n.Name), alarm))
@@ -27,6 +29,9 @@ func statusProblems(s StatusJSON) []string {
 		if problem := memoryProblem(n); problem != "" {
 			problems = append(problems, problem)
 		}
+	}
+	if n := len(s.Nodes); n > 0 && n < int(s.ReplicasAsked) {
+		problems = append(problems, fmt.Sprintf("the cluster has %s for %d replicas: add nodes, or accept fewer copies with 'spex cluster placement --replicas %d'", cli.Plural(n, "node"), s.ReplicasAsked, n))
 	}
 	groups := append([]shardJSON{s.Catalog}, s.Shards...)
 	problems = append(problems, groupProblems(s, groups)...)

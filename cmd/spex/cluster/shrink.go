@@ -19,6 +19,7 @@ func newClusterShrinkCommand(a *cli.App) *cobra.Command {
 	wait := waiter{done: "is forgotten"}
 	var to int
 	var fewer bool
+	var sure consent
 	var headless string
 	cmd := &cobra.Command{
 		Use:   "shrink --to NUMBER",
@@ -47,7 +48,7 @@ the repair of a cluster that is down.`,
 					return err
 				}
 				asked = true
-				return shrink(ctx, a, c, s, to, fewer, wait)
+				return shrink(ctx, a, c, s, to, fewer, sure, wait)
 			})
 			if service := cmp.Or(headless, a.Env(headlessEnv)); !asked && service != "" {
 				return shrinkUnasked(ctx, a, service, to, err)
@@ -58,18 +59,25 @@ the repair of a cluster that is down.`,
 	cmd.Flags().IntVar(&to, "to", 0, "`number` of nodes that stay")
 	cmd.Flags().BoolVar(&fewer, "fewer-replicas", false, "go ahead even if the shards then have fewer replicas than they should")
 	cmd.Flags().StringVar(&headless, "headless-service", "", "DNS `name` that has the addresses of all pods, ready or not (env "+headlessEnv+")")
+	sure.flags(cmd)
 	wait.flags(cmd, "wait until the nodes hold nothing and are forgotten")
 	return cmd
 }
 
-func shrink(ctx context.Context, a *cli.App, c *client.Client, s *spexv1.GetStatusResponse, to int, fewer bool, wait waiter) error {
+func shrink(ctx context.Context, a *cli.App, c *client.Client, s *spexv1.GetStatusResponse, to int, fewer bool, sure consent, wait waiter) error {
 	leaving, err := numberedFrom(s, to)
 	if err != nil {
 		return err
 	}
-	if left, asked := countStaying(s, "")-countActive(leaving), int(s.GetReplicasAsked()); len(leaving) > 0 && left < asked && !fewer {
+	left, asked := countStaying(s, "")-countActive(leaving), int(s.GetReplicasAsked())
+	if len(leaving) > 0 && left < asked && !fewer {
 		return cli.AnswerNo("only %s would be left, and each shard should have %s: keep more nodes, or use --fewer-replicas",
 			cli.Plural(max(left, 0), "node"), cli.Plural(asked, "replica"))
+	}
+	if len(leaving) > 0 {
+		if err := sure.ask(ctx, a, c, func(*spexv1.GetStatusResponse) int { return left }); err != nil {
+			return err
+		}
 	}
 	// All nodes are marked before the first one is waited for, so that no replica moves to a node that leaves too.
 	changes := []NodeChangeJSON{}

@@ -183,7 +183,7 @@ func shortList(names []string) string {
 
 func labelOf(s *spexv1.GetStatusResponse, node string) string {
 	for _, n := range s.GetNodes() {
-		if n.GetId() == node {
+		if n.GetId() == node && findNode(s, n.GetName()) == n {
 			return nodeLabel(n.GetId(), n.GetName())
 		}
 	}

@@ -7063,6 +7063,8 @@ type NodeStatus struct {
 	HttpAddress string `protobuf:"bytes,210,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
 	// Absent if the node has no receiver of notifications.
 	Notifications *v1.Notifications `protobuf:"bytes,220,opt,name=notifications,proto3" json:"notifications,omitempty"`
+	// The highest feature level that the node supported when it last started; 0 from servers that do not tell.
+	FeatureLevel  uint32 `protobuf:"varint,300,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7214,6 +7216,13 @@ func (x *NodeStatus) GetNotifications() *v1.Notifications {
 		return x.Notifications
 	}
 	return nil
+}
+
+func (x *NodeStatus) GetFeatureLevel() uint32 {
+	if x != nil {
+		return x.FeatureLevel
+	}
+	return 0
 }
 
 type ReplicaStatus struct {
@@ -9468,7 +9477,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x10last_stored_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x0elastStoredTime\"1\n" +
 	"\x10GetStatusRequest\x12\x1d\n" +
 	"\n" +
-	"state_hash\x18\x01 \x01(\bR\tstateHash\"\xeb\x04\n" +
+	"state_hash\x18\x01 \x01(\bR\tstateHash\"\x91\x05\n" +
 	"\n" +
 	"NodeStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -9488,7 +9497,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06memory\x18\xa1\x01 \x01(\v2\x15.spex.types.v1.MemoryR\x06memory\x12(\n" +
 	"\x05state\x18x \x01(\x0e2\x12.spex.v1.NodeStateR\x05state\x12\"\n" +
 	"\fhttp_address\x18\xd2\x01 \x01(\tR\vhttpAddress\x12C\n" +
-	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotifications\"\xaa\x02\n" +
+	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotifications\x12$\n" +
+	"\rfeature_level\x18\xac\x02 \x01(\rR\ffeatureLevel\"\xaa\x02\n" +
 	"\rReplicaStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1b\n" +
 	"\tnode_name\x18\x02 \x01(\tR\bnodeName\x12\x14\n" +
