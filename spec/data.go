@@ -14,6 +14,12 @@ const (
 	MaxRules = 64
 	// MaxExpressionNodes bounds the operands and operators of an expression.
 	MaxExpressionNodes = 64
+	// MaxDeclaredFields bounds the fields that a specification declares.
+	MaxDeclaredFields = 256
+	// MaxRuleActions bounds the actions of a rule, and again those that it expects.
+	MaxRuleActions = 256
+	// MaxTextBytes bounds a description or an expression.
+	MaxTextBytes = 4 << 10
 	// MaxKeyFields bounds the fields of per.
 	MaxKeyFields = 4
 	// MaxKeys and MaxTotalsBytes bound the totals of an instance, and again its deadlines. Further keys are unchecked.

@@ -14,16 +14,16 @@ import (
 )
 
 var (
-	specFields       = []string{"name", "initial_state", "transitions", "parts", "transition_timeout", "cause_timeout", "timeout_in_terminal_states", "prune_timeout", "prunable_states", "model", "on_missing_model", "on_error", "history_limit"}
+	specFields       = []string{"name", "initial_state", "transitions", "parts", "transition_timeout", "cause_timeout", "timeout_in_terminal_states", "prune_timeout", "prunable_states", "model", "on_missing_model", "on_error", "history_limit", "description", "timeouts", "data", "rules"}
 	transitionFields = []string{"from", "action", "to"}
-	errorFields      = []string{"deviation_still_equivalent", "deviation_not_equivalent", "coverage_gap", "transition_timeout"}
+	errorFields      = []string{"deviation_still_equivalent", "deviation_not_equivalent", "coverage_gap", "transition_timeout", "rule"}
 )
 
 // specification reads the root of a document.
 func (p *parser) specification(root *yaml.Node) (*Specification, error) {
 	s := &Specification{}
 	named := false
-	var parts *yaml.Node
+	var transitions []written
 	err := p.fields("a specification", root, specFields, func(name string, _, value *yaml.Node) (err error) {
 		switch name {
 		case "name":
@@ -32,9 +32,8 @@ func (p *parser) specification(root *yaml.Node) (*Specification, error) {
 		case "initial_state":
 			s.InitialState, err = p.checked(name, value, CheckState)
 		case "transitions":
-			s.Transitions, err = p.transitions(value)
+			transitions, err = p.transitions(value)
 		case "parts":
-			parts = value
 			s.Parts, err = p.parts(value)
 		case "cause_timeout":
 			s.CauseTimeout, err = p.causeTimeout(name, value)
@@ -54,6 +53,14 @@ func (p *parser) specification(root *yaml.Node) (*Specification, error) {
 			s.Policy, err = p.policy(value)
 		case "history_limit":
 			s.HistoryLimit, err = p.historyLimit(value)
+		case "description":
+			s.Description, err = p.text(name, value)
+		case "timeouts":
+			s.Timeouts, err = p.timeouts(value)
+		case "data":
+			s.Data, err = p.dataTypes(value)
+		case "rules":
+			s.Rules, err = p.rules(value)
 		}
 		return err
 	})
@@ -63,9 +70,12 @@ func (p *parser) specification(root *yaml.Node) (*Specification, error) {
 	if !named {
 		return nil, p.fail(root, "the specification has no name", "add a line name: ...")
 	}
+	if s.Transitions, err = p.expand(s.InitialState, transitions); err != nil {
+		return nil, err
+	}
 	s.Normalize()
 	if err := s.Validate(); err != nil {
-		return nil, p.failParts(parts, root, err)
+		return nil, p.locate(err)
 	}
 	return s, nil
 }
@@ -92,69 +102,6 @@ func (p *parser) list(field string, n *yaml.Node, limit int, hint string) ([]*ya
 		return nil, p.fail(target(v.Content[limit]), fmt.Sprintf("%s has %d elements, the limit is %d", field, len(v.Content), limit), "split the specification")
 	}
 	return v.Content, nil
-}
-
-func (p *parser) transitions(n *yaml.Node) ([]Transition, error) {
-	const form = "write transitions as - {from: a, action: b, to: c} or - [a, b, c]"
-	items, err := p.list("transitions", n, MaxTransitions, form)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]Transition, 0, len(items))
-	lines := make(map[Transition]int, len(items))
-	for _, item := range items {
-		t, err := p.transition(item, form)
-		if err != nil {
-			return nil, err
-		}
-		if line := lines[t]; line > 0 {
-			return nil, p.fail(item, fmt.Sprintf("the transition %s is given twice, first in line %d", t, line), "remove one of them")
-		}
-		lines[t] = item.Line
-		out = append(out, t)
-	}
-	return out, nil
-}
-
-func (p *parser) transition(n *yaml.Node, form string) (Transition, error) {
-	var t Transition
-	read := func(name string, value *yaml.Node) (err error) {
-		switch name {
-		case "from":
-			t.From, err = p.checked(name, value, CheckState)
-		case "action":
-			t.Action, err = p.checked(name, value, CheckAction)
-		case "to":
-			t.To, err = p.checked(name, value, CheckState)
-		}
-		return err
-	}
-	v := target(n)
-	if v.Kind == yaml.SequenceNode {
-		if len(v.Content) != len(transitionFields) {
-			return t, p.fail(n, fmt.Sprintf("a transition has 3 elements, this has %d", len(v.Content)), form)
-		}
-		for i, name := range transitionFields {
-			if err := read(name, v.Content[i]); err != nil {
-				return t, err
-			}
-		}
-		return t, nil
-	}
-	given := map[string]bool{}
-	err := p.fields("a transition", n, transitionFields, func(name string, _, value *yaml.Node) error {
-		given[name] = true
-		return read(name, value)
-	})
-	if err != nil {
-		return t, err
-	}
-	for _, name := range transitionFields {
-		if !given[name] {
-			return t, p.fail(n, "the transition has no field "+name, form)
-		}
-	}
-	return t, nil
 }
 
 func (p *parser) duration(field string, n *yaml.Node) (time.Duration, error) {
@@ -229,6 +176,8 @@ func (p *parser) policy(n *yaml.Node) (Policy, error) {
 			policy.TransitionTimeout = action
 		case "coverage_gap":
 			policy.CoverageGap = action
+		case "rule":
+			policy.Rule = action
 		}
 		return err
 	})

@@ -1,12 +1,6 @@
 package spec
 
-import (
-	"errors"
-	"fmt"
-	"strings"
-
-	"go.yaml.in/yaml/v3"
-)
+import "go.yaml.in/yaml/v3"
 
 var partFields = []string{"name", "initial_state", "transitions"}
 
@@ -22,6 +16,7 @@ func (p *parser) parts(n *yaml.Node) ([]Part, error) {
 	out, total := make([]Part, len(items)), 0
 	for i, item := range items {
 		part := &out[i]
+		var transitions []written
 		err := p.fields("a part", item, partFields, func(name string, _, value *yaml.Node) (err error) {
 			switch name {
 			case "name":
@@ -29,11 +24,14 @@ func (p *parser) parts(n *yaml.Node) ([]Part, error) {
 			case "initial_state":
 				part.InitialState, err = p.checked(name, value, CheckState)
 			case "transitions":
-				part.Transitions, err = p.transitions(value)
+				transitions, err = p.transitions(value)
 			}
 			return err
 		})
 		if err != nil {
+			return nil, err
+		}
+		if part.Transitions, err = p.expand(part.InitialState, transitions); err != nil {
 			return nil, err
 		}
 		if total += len(part.Transitions); total > MaxTransitions {
@@ -41,18 +39,4 @@ func (p *parser) parts(n *yaml.Node) ([]Part, error) {
 		}
 	}
 	return out, nil
-}
-
-// failParts adds a place in the document to an error of Validate: the place of the part that the
-// error names. If the error names no part, the place is the list of parts for an error about the
-// parts, and the root for any other error.
-func (p *parser) failParts(parts, root *yaml.Node, err error) *ParseError {
-	at, part := root, 0
-	if f := (*FieldError)(nil); parts != nil && errors.As(err, &f) && strings.HasPrefix(f.Field, "parts") {
-		at = parts
-		if n, _ := fmt.Sscanf(f.Field, "parts[%d]", &part); n == 1 {
-			at = target(parts).Content[part]
-		}
-	}
-	return p.failField(at, err)
 }

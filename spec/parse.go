@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/spexio/spex/internal/wording"
 )
 
 // ParseError states where a document is wrong, what is wrong, and how to fix it.
@@ -45,9 +42,18 @@ func (e *ParseError) Error() string {
 // Parse reads one specification from a YAML document. Decoding is strict: an
 // unknown field, a repeated field or transition, or a second document is an error.
 // The result is normalised and valid. filename is used in errors only. The error
-// is a *ParseError.
+// is a *ParseError. The expressions of rules are checked when the specification is applied.
 func Parse(filename string, data []byte) (*Specification, error) {
-	p := parser{file: filename}
+	p, err := newParser(filename, data)
+	if err != nil {
+		return nil, err
+	}
+	return p.specification(p.root)
+}
+
+// newParser decodes a document that is within the limits. The error is a *ParseError.
+func newParser(filename string, data []byte) (p *parser, err error) {
+	p = &parser{file: filename}
 	if len(data) > MaxDocumentBytes {
 		return nil, p.fail(nil, "the document is larger than "+strconv.Itoa(MaxDocumentBytes)+" bytes", "split the specification")
 	}
@@ -58,22 +64,19 @@ func Parse(filename string, data []byte) (*Specification, error) {
 		}
 		data = z.withoutComments(data)
 	}
-	root, err := p.document(data)
-	if err != nil {
-		return nil, err
-	}
-	s, err := p.specification(root)
-	if err != nil {
-		return nil, err
-	}
-	return s, nil
+	p.source = data
+	p.root, err = p.document(data)
+	return p, err
 }
 
 // parser walks the node tree of one document. It goes only as deep as the schema, and reads only a
 // bounded number of elements of each list. It follows an alias only where the schema expects a
 // node. Neither nesting nor aliases can therefore make the parser run long.
 type parser struct {
-	file string
+	file   string
+	source []byte
+	root   *yaml.Node
+	cursor cursor
 }
 
 // fail returns an error at the node; a nil node means that the place is not known.
@@ -107,6 +110,13 @@ func (p *parser) syntax(err error) *ParseError {
 		e.Line, _ = strconv.Atoi(m[1])
 		e.Message = strings.TrimPrefix(text, m[0])
 	}
+	line := p.sourceAt(max(e.Line, 1), 1)
+	for _, h := range syntaxHints {
+		if h.line.MatchString(line) {
+			e.Hint = h.hint
+			break
+		}
+	}
 	return e
 }
 
@@ -119,7 +129,11 @@ func (p *parser) document(data []byte) (*yaml.Node, error) {
 	} else if err != nil {
 		return nil, p.syntax(err)
 	}
-	if err := decoder.Decode(&second); err == nil {
+	err := decoder.Decode(&second)
+	if err == nil && len(second.Content) == 1 && second.Content[0].ShortTag() == "!!null" { // a last ---
+		err = decoder.Decode(&second)
+	}
+	if err == nil {
 		return nil, p.fail(&second, "a second document begins here", "put each specification into its own file")
 	} else if !errors.Is(err, io.EOF) {
 		return nil, p.syntax(err)
@@ -162,36 +176,4 @@ func kindName(n *yaml.Node) string {
 		return "a map"
 	}
 	return "this"
-}
-
-// fields calls read for every field of a map after checking that the field is
-// known and not repeated.
-func (p *parser) fields(what string, n *yaml.Node, known []string, read func(name string, key, value *yaml.Node) error) error {
-	m := target(n)
-	if m.Kind != yaml.MappingNode {
-		return p.fail(n, what+" must be a map with the fields "+strings.Join(known, ", "), "")
-	}
-	seen := make(map[string]*yaml.Node, len(known))
-	for i := 0; i+1 < len(m.Content); i += 2 {
-		key, value := m.Content[i], m.Content[i+1]
-		name, err := p.text("the name of a field", key)
-		if err != nil {
-			return err
-		}
-		if !slices.Contains(known, name) {
-			hint := "known fields: " + strings.Join(known, ", ")
-			if near := wording.Suggest(name, known); near != "" {
-				hint = "did you mean " + near + "?"
-			}
-			return p.fail(key, fmt.Sprintf("%s has no field %s", what, quote(name)), hint)
-		}
-		if first := seen[name]; first != nil {
-			return p.fail(key, fmt.Sprintf("field %s is given twice, first in line %d", name, first.Line), "remove one of them")
-		}
-		seen[name] = key
-		if err := read(name, key, value); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -57,6 +57,7 @@ func TestParseReadsEveryField(t *testing.T) {
 			DeviationNotEquivalent:   typesv1.ErrorAction_ERROR_ACTION_ACCEPT,
 			TransitionTimeout:        typesv1.ErrorAction_ERROR_ACTION_ACCEPT,
 			CoverageGap:              typesv1.ErrorAction_ERROR_ACTION_ACCEPT,
+			Rule:                     typesv1.ErrorAction_ERROR_ACTION_REJECT,
 		},
 		FirstModel:   typesv1.FirstModel_FIRST_MODEL_SPECIFICATION,
 		HistoryLimit: 50,
@@ -118,7 +119,7 @@ func TestParseErrors(t *testing.T) {
 		{"unknown field", head + "prune_timout: 1h", `s.yaml:3:1: a specification has no field "prune_timout" (did you mean prune_timeout?)`},
 		{"foreign field", head + "colour: red", `s.yaml:3:1: a specification has no field "colour" (known fields: name, initial_state`},
 		{"repeated field", "name: S\nname: T\n", "s.yaml:2:1: field name is given twice, first in line 1"},
-		{"merge key", "name: S\n<<: {initial_state: a}", `s.yaml:2:1: the name of a field has the tag "!!merge"`},
+		{"merge key", "name: S\n<<: a", "s.yaml:2:5: << can only merge maps"},
 		{"second document", head + "---\nname: T\n", "s.yaml:3:1: a second document begins here"},
 		{"no name", "transitions: []", "s.yaml:1:1: the specification has no name"},
 		{"null name", "name:\n", "s.yaml:1:6: name has no value"},
@@ -145,7 +146,7 @@ func TestParseErrors(t *testing.T) {
 		{"prunable repeated", head + "prunable_states: [x, y, x]", `s.yaml:3:25: state "x" is given twice`},
 		{"prunable reserved", head + "prunable_states: [__internal__]", "s.yaml:3:19: state is the reserved name"},
 		{"first model", head + "model: specifcation", `s.yaml:3:8: model cannot be "specifcation" (did you mean specification?)`},
-		{"first model without transitions", "name: S\nmodel: specification\ntransitions: []", "s.yaml:1:1: model is specification, and the specification has no transitions"},
+		{"first model without transitions", "name: S\nmodel: specification\ntransitions: []", "s.yaml:2:8: model is specification, and the specification has no transitions"},
 		{"missing model", head + "on_missing_model: ignore", `s.yaml:3:19: on_missing_model cannot be "ignore" (use learn or reject)`},
 		{"timeout in terminal states", head + "timeout_in_terminal_states: yes", `s.yaml:3:29: timeout_in_terminal_states cannot be "yes" (use true or false)`},
 		{"policy", head + "on_error: {transition_timeout: rejct}", `s.yaml:3:32: on_error.transition_timeout cannot be "rejct" (did you mean reject?)`},
@@ -251,7 +252,7 @@ func anySpecification(t *rapid.T) *Specification {
 	}
 	s.OnMissingModel = typesv1.OnMissingModel(rapid.IntRange(0, 2).Draw(t, "missing"))
 	policy := rapid.Map(rapid.IntRange(0, 2), func(v int) typesv1.ErrorAction { return typesv1.ErrorAction(v) })
-	s.Policy = Policy{policy.Draw(t, "still"), policy.Draw(t, "not"), policy.Draw(t, "timeout"), policy.Draw(t, "gap")}
+	s.Policy = Policy{policy.Draw(t, "still"), policy.Draw(t, "not"), policy.Draw(t, "timeout"), policy.Draw(t, "gap"), policy.Draw(t, "rule")}
 	s.FirstModel = typesv1.FirstModel(rapid.IntRange(0, 1).Draw(t, "first model"))
 	if len(s.Transitions) > 0 && rapid.Bool().Draw(t, "model: specification") {
 		s.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION

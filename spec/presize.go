@@ -14,8 +14,8 @@ const (
 	// tree are the more exact ones.
 	smallDocument = 256 << 10
 	// maxEntries is above the elements and fields of any specification: it has MaxTransitions transitions, as
-	// many in its parts, each with three names, and as many prunable states.
-	maxEntries = 2*4*MaxTransitions + MaxTransitions + 1000
+	// many in its parts, each with three names and a list in from, as many prunable states and timeouts, and its rules.
+	maxEntries = 2*5*MaxTransitions + 2*MaxTransitions + MaxRules*2*MaxRuleActions + 3000
 )
 
 // presizer refuses a document that is past the limits before the YAML library builds its tree, which takes
@@ -92,8 +92,8 @@ func (z *presizer) check(file string) error {
 			e.Message = tooManyElements(list.key)
 		case z.entries > maxEntries:
 			e.Message = fmt.Sprintf("the document has more elements than a specification can have, the limit is %d transitions", MaxTransitions)
-		case z.longest > MaxNameBytes:
-			e.Message, e.Hint = fmt.Sprintf("this value is too long, the limit is %d bytes", MaxNameBytes), "use a shorter value, or close its quotes"
+		case z.longest > MaxTextBytes:
+			e.Message, e.Hint = fmt.Sprintf("this value is too long, the limit is %d bytes for a name and %d for other text", MaxNameBytes, MaxTextBytes), "use a shorter value, or close its quotes"
 		default:
 			continue
 		}
@@ -130,6 +130,8 @@ func tooManyElements(key []byte) string {
 	name, limit := string(bytes.Trim(key, `"' `)), MaxTransitions
 	if name == "parts" {
 		limit = MaxParts
+	} else if name == "rules" {
+		limit = MaxRules
 	} else if !slices.Contains(specFields, name) {
 		name = "this list"
 	}

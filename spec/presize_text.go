@@ -78,7 +78,7 @@ func (z *presizer) atMarker() bool {
 // a lower bound for the bytes of the value.
 func (z *presizer) plain() int {
 	in, size, afterSpace := z.top(), z.skip(1), false
-	for size <= MaxNameBytes {
+	for size <= MaxTextBytes {
 		c := z.peek(0)
 		switch {
 		case c == endOfText,
@@ -97,7 +97,7 @@ func (z *presizer) plain() int {
 var escapeDigits = map[rune]int{'x': 2, 'u': 4, 'U': 8}
 
 func (z *presizer) quoted(quote rune) (size int) {
-	for z.skip(1); size <= MaxNameBytes; {
+	for z.skip(1); size <= MaxTextBytes; {
 		switch c := z.peek(0); {
 		case quote == '"' && c == '\\', quote == '\'' && c == quote && z.peek(1) == quote:
 			z.skip(1)
@@ -122,7 +122,7 @@ func (z *presizer) blockScalar() (size int) {
 		z.skip(1)
 	}
 	z.skipLine()
-	for size <= MaxNameBytes {
+	for size <= MaxTextBytes {
 		deepest := 0
 		for c := z.peek(0); c == ' ' || isBreak(c); c = z.peek(0) {
 			if z.skip(1); c == ' ' {

@@ -17,6 +17,7 @@ func FromProto(m *typesv1.Specification) (*Specification, error) {
 	}
 	s := &Specification{
 		Name:           m.GetName(),
+		Description:    m.GetDescription(),
 		InitialState:   m.GetInitialState(),
 		OnMissingModel: m.GetOnMissingModel(),
 		FirstModel:     m.GetFirstModel(),
@@ -25,6 +26,7 @@ func FromProto(m *typesv1.Specification) (*Specification, error) {
 			DeviationNotEquivalent:   m.GetErrorPolicy().GetDeviationNotEquivalent(),
 			TransitionTimeout:        m.GetErrorPolicy().GetTransitionTimeout(),
 			CoverageGap:              m.GetErrorPolicy().GetCoverageGap(),
+			Rule:                     m.GetErrorPolicy().GetRule(),
 		},
 		HistoryLimit:            m.GetHistoryLimit(),
 		TimeoutInTerminalStates: m.GetTimeoutInTerminalStates(),
@@ -44,6 +46,9 @@ func FromProto(m *typesv1.Specification) (*Specification, error) {
 		return nil, err
 	}
 	if s.Prunable, err = prunableFromProto(m.GetPrunableStates()); err != nil {
+		return nil, err
+	}
+	if err := s.rulesFromProto(m); err != nil {
 		return nil, err
 	}
 	s.Normalize()
@@ -107,6 +112,7 @@ func prunableFromProto(p *typesv1.PrunableStates) (Prunable, error) {
 func (s *Specification) Proto() *typesv1.Specification {
 	m := &typesv1.Specification{
 		Name:           s.Name,
+		Description:    s.Description,
 		InitialState:   s.InitialState,
 		OnMissingModel: s.OnMissingModel,
 		ErrorPolicy: &typesv1.ErrorPolicy{
@@ -127,6 +133,10 @@ func (s *Specification) Proto() *typesv1.Specification {
 	if s.Policy.CoverageGap != s.Policy.DeviationStillEquivalent {
 		m.ErrorPolicy.CoverageGap = s.Policy.CoverageGap
 	}
+	if s.Policy.Rule != DefaultPolicy().Rule {
+		m.ErrorPolicy.Rule = s.Policy.Rule
+	}
+	s.rulesToProto(m)
 	if s.CauseTimeout > 0 && s.CauseTimeout != DefaultCauseTimeout {
 		m.CauseTimeout = durationpb.New(s.CauseTimeout)
 	}

@@ -8,6 +8,7 @@
 package spec
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -67,6 +68,8 @@ type Policy struct {
 	// CoverageGap applies to steps that the specification allows and the model has not seen. The
 	// default is the value of DeviationStillEquivalent.
 	CoverageGap typesv1.ErrorAction
+	// Rule applies to steps that break a rule, and to deadlines of rules that pass. The default is reject.
+	Rule typesv1.ErrorAction
 }
 
 // DefaultPolicy returns the policy of a specification that has none.
@@ -76,6 +79,7 @@ func DefaultPolicy() Policy {
 		DeviationNotEquivalent:   typesv1.ErrorAction_ERROR_ACTION_REJECT,
 		TransitionTimeout:        typesv1.ErrorAction_ERROR_ACTION_REJECT,
 		CoverageGap:              typesv1.ErrorAction_ERROR_ACTION_ACCEPT,
+		Rule:                     typesv1.ErrorAction_ERROR_ACTION_REJECT,
 	}
 }
 
@@ -114,12 +118,22 @@ type Specification struct {
 	Policy Policy
 	// HistoryLimit is how many steps of an instance are kept; 0 means DefaultHistoryLimit.
 	HistoryLimit uint32
+	// Description is for people.
+	Description string
+	// Timeouts has how long an instance may stay in a state, from the step that entered it; 0 means forever. For these states it
+	// replaces TransitionTimeout.
+	Timeouts map[string]time.Duration
+	// Data has the types of the fields that rules read, of steps and of metadata.
+	Data map[string]typesv1.DataType
+	// Rules are in the order of their declaration.
+	Rules []Rule
 }
 
 // Normalize replaces every value that means "the default" by the default itself, so that two
 // specifications with the same meaning are equal.
 func (s *Specification) Normalize() {
 	s.normalizeParts()
+	s.normalizeRules()
 	if s.InitialState == "" && len(s.Transitions) > 0 {
 		s.InitialState = s.Transitions[0].From
 	}
@@ -140,6 +154,7 @@ func (s *Specification) Normalize() {
 		{&s.Policy.DeviationStillEquivalent, &def.DeviationStillEquivalent},
 		{&s.Policy.DeviationNotEquivalent, &def.DeviationNotEquivalent},
 		{&s.Policy.TransitionTimeout, &def.TransitionTimeout},
+		{&s.Policy.Rule, &def.Rule},
 	} {
 		if *f.field == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 			*f.field = *f.def
@@ -179,7 +194,7 @@ func (s *Specification) Validate() error {
 	if err := checkTransitions("transitions", s.Transitions); err != nil {
 		return err
 	}
-	return s.validateRules()
+	return cmp.Or(s.validateSettings(), checkLongText("description", s.Description), s.validateTimeouts(), s.validateData(), s.validateRules())
 }
 
 // checkTransitions checks each transition of a list, and that the list does not repeat any.
@@ -209,8 +224,8 @@ func checkTransition(field string, t Transition) error {
 	return CheckState(field+".to", t.To)
 }
 
-// validateRules checks everything except the transition system.
-func (s *Specification) validateRules() error {
+// validateSettings checks the fields that apply to all states and steps.
+func (s *Specification) validateSettings() error {
 	for _, d := range []struct {
 		field string
 		value time.Duration
@@ -244,6 +259,7 @@ func (s *Specification) validateRules() error {
 		{"on_error.deviation_not_equivalent", s.Policy.DeviationNotEquivalent},
 		{"on_error.transition_timeout", s.Policy.TransitionTimeout},
 		{"on_error.coverage_gap", s.Policy.CoverageGap},
+		{"on_error.rule", s.Policy.Rule},
 	} {
 		if _, ok := typesv1.ErrorAction_name[int32(a.value)]; !ok {
 			return &FieldError{Field: a.field, Problem: fmt.Sprintf("has the unknown value %d", a.value), Hint: "use accept or reject", Kind: Malformed}

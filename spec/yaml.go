@@ -56,6 +56,9 @@ func (s *Specification) YAML() ([]byte, error) {
 	var b bytes.Buffer
 	field := func(name, value string) { fmt.Fprintf(&b, "%s: %s\n", name, value) }
 	field("name", scalar(n.Name))
+	if n.Description != "" {
+		field("description", phrase(n.Description))
+	}
 	if len(n.Parts) == 0 {
 		writeSystem(&b, "", n.InitialState, n.Transitions)
 	} else {
@@ -65,7 +68,8 @@ func (s *Specification) YAML() ([]byte, error) {
 			writeSystem(&b, "    ", p.InitialState, p.Transitions)
 		}
 	}
-	n.writeRules(&b, field)
+	n.writeSettings(&b, field)
+	n.writeRules(&b)
 	return b.Bytes(), nil
 }
 
@@ -79,13 +83,18 @@ func writeSystem(b *bytes.Buffer, indent, initial string, transitions []Transiti
 		return
 	}
 	fmt.Fprintf(b, "%stransitions:\n", indent)
+	entered := entersStar(initial, transitions)
 	for _, t := range transitions {
-		fmt.Fprintf(b, "%s  - {from: %s, action: %s, to: %s}\n", indent, scalar(t.From), scalar(t.Action), scalar(t.To))
+		from := scalar(t.From)
+		if t.From == anyState && !entered {
+			from = "[" + from + "]" // otherwise Parse would take it for any state
+		}
+		fmt.Fprintf(b, "%s  - {from: %s, action: %s, to: %s}\n", indent, from, scalar(t.Action), scalar(t.To))
 	}
 }
 
-// writeRules writes everything except the transition system.
-func (s *Specification) writeRules(b *bytes.Buffer, field func(name, value string)) {
+// writeSettings writes the fields that apply to all states and steps.
+func (s *Specification) writeSettings(b *bytes.Buffer, field func(name, value string)) {
 	if s.TransitionTimeout > 0 {
 		field("transition_timeout", formatDuration(s.TransitionTimeout))
 	}
@@ -127,6 +136,9 @@ func (s *Specification) writeRules(b *bytes.Buffer, field func(name, value strin
 		}
 		if v := s.Policy.CoverageGap; v != s.Policy.DeviationStillEquivalent {
 			field("  coverage_gap", word(v, actionChoices))
+		}
+		if v := s.Policy.Rule; v != def.Rule {
+			field("  rule", word(v, actionChoices))
 		}
 	}
 	if s.HistoryLimit != DefaultHistoryLimit {

@@ -9,10 +9,10 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // ApplySpecification makes s the version that new instances get.
@@ -23,17 +23,16 @@ func (e *engine) ApplySpecification(ctx context.Context, namespace string, s *ty
 	if err := api.CheckKnown(s); err != nil {
 		return nil, clientError(err)
 	}
-	parsed, err := spec.FromProto(s)
+	def, err := compile.Specification(s)
 	if err != nil {
 		return nil, clientError(api.Refusal(err))
 	}
-	def := parsed.Proto()
 	var resp *spexv1.ApplySpecificationResponse
 	err = e.alone(ctx, func() error {
-		before, _ := e.catalog.Spec(namespace, parsed.Name, 0)
+		before, _ := e.catalog.Spec(namespace, def.Name, 0)
 		intro := api.Introduction(e.catalog, before, namespace, def)
 		return e.payload(toCatalog, intro, func(p *statev1.Payload) *statev1.Command {
-			return &statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: namespace, Name: parsed.Name, Payload: p}}}
+			return &statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: namespace, Name: def.Name, Payload: p}}}
 		}, func(v any) { resp = api.Applied(e.catalog, before, namespace, def, intro, v.(*fsm.CatalogResult)) })
 	})
 	if err != nil {
@@ -60,7 +59,7 @@ func (e *engine) spec(namespace *string, field, name string, version uint64) (fs
 // GetSpecification returns a version of a specification.
 func (e *engine) GetSpecification(_ context.Context, namespace, name string, version uint64) (*typesv1.Specification, uint64, error) {
 	v, err := e.spec(&namespace, "name", name, version)
-	return v.Definition, v.Key.Version, clientError(err)
+	return compile.Source(v.Definition), v.Key.Version, clientError(err)
 }
 
 // ListModels lists the models of the newest versions of the specifications.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/rules/compile"
 	"github.com/spexio/spex/internal/specfile"
 	"github.com/spexio/spex/spec"
 )
@@ -76,7 +77,7 @@ func parseSpec(a *cli.App, file string) (*spec.Specification, error) {
 	if err != nil {
 		return nil, err
 	}
-	return spec.Parse(name, data)
+	return compile.Parse(name, data)
 }
 
 // readSpecDocument reads a file, or standard input for "-", and returns its name for messages.

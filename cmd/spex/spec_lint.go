@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/rules/compile"
 	"github.com/spexio/spex/spec"
 )
 
@@ -52,7 +53,7 @@ func lintSpec(a *cli.App, file string) (lintJSON, error) {
 	if err != nil {
 		return out, err
 	}
-	s, err := spec.Parse(name, data)
+	s, err := compile.Parse(name, data)
 	if err != nil {
 		out.Findings = append(out.Findings, parseFinding(err))
 		return out, nil

@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/rules/compile"
 	"github.com/spexio/spex/internal/termtext"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -100,7 +101,7 @@ func (a *API) applySpecification(ctx context.Context, w http.ResponseWriter, r *
 	if err != nil {
 		return invalid("the body cannot be read: %v", err)
 	}
-	s, err := spec.Parse("body", body)
+	s, err := compile.Parse("body", body)
 	if err != nil {
 		return invalid("%v", err)
 	}

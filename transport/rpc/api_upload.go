@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -38,14 +39,14 @@ func (s *apiServer) ApplySpecification(stream grpc.ClientStreamingServer[spexv1.
 	if err := api.CheckKnown(m); err != nil {
 		return err
 	}
-	parsed, err := spec.FromProto(m)
+	parsed, err := compile.Specification(m)
 	if err != nil {
 		return api.Refusal(err)
 	}
 	if err := guard.From(stream.Context()).CheckSpec(spexv1.SpecificationService_ApplySpecification_FullMethodName, namespace, parsed.Name); err != nil {
 		return err
 	}
-	response, err := s.backend.ApplySpecification(stream.Context(), namespace, parsed.Proto())
+	response, err := s.backend.ApplySpecification(stream.Context(), namespace, parsed)
 	if err != nil {
 		return err
 	}

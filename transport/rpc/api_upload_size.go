@@ -12,8 +12,8 @@ import (
 )
 
 // maxSpecElements is how many elements the lists of a specification can have together: its transitions,
-// those of its parts, its prunable states, and the parts.
-const maxSpecElements = 3*spec.MaxTransitions + spec.MaxParts
+// those of its parts, its prunable states, its timeouts, the parts, the declared fields, and the rules with their lists.
+const maxSpecElements = 4*spec.MaxTransitions + spec.MaxParts + spec.MaxDeclaredFields + spec.MaxRules*(1+2*spec.MaxRuleActions+spec.MaxKeyFields)
 
 // checkSpecElements refuses an encoded specification with too many elements before it is decoded: an element
 // of two bytes takes about a hundred in memory.

@@ -1,0 +1,174 @@
+package compile
+
+import (
+	"slices"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+type dataType = typesv1.DataType
+
+const (
+	text     = typesv1.DataType_DATA_TYPE_TEXT
+	number   = typesv1.DataType_DATA_TYPE_NUMBER
+	instant  = typesv1.DataType_DATA_TYPE_TIME
+	duration = typesv1.DataType_DATA_TYPE_DURATION
+	boolean  = typesv1.DataType_DATA_TYPE_BOOL
+
+	languageHint = "rules have + -, comparisons, && || !, in [...], has(), duration() and timestamp()"
+	durationHint = `write a duration like duration("5m")`
+	timeHint     = `write a time like timestamp("2026-03-14T09:00:00Z")`
+)
+
+var typeNames = map[dataType]string{text: "a text", number: "a number", instant: "a time", duration: "a duration", boolean: "a bool"}
+
+// expression emits the code of e, and returns its type.
+func (c *compiler) expression(e ast.Expr) (dataType, error) {
+	if e.Kind() != ast.CallKind || isLiteral(e) || e.AsCall().FunctionName() == operators.Index {
+		in, err := c.operand(e)
+		if err != nil {
+			return 0, err
+		}
+		c.emit(in)
+		return in.Type, nil
+	}
+	name, args := e.AsCall().FunctionName(), e.AsCall().Args()
+	switch sign, _ := operators.FindReverse(name); name {
+	case operators.Has:
+		return boolean, c.has(e.AsCall())
+	case operators.In:
+		return boolean, c.in(args[0], args[1])
+	case operators.LogicalNot:
+		return c.unary("!", sign, args[0], boolean)
+	case operators.Negate:
+		return c.unary("neg", sign, args[0], number, duration)
+	case operators.LogicalAnd, operators.LogicalOr:
+		return boolean, c.logical(sign, args)
+	case operators.Add, operators.Subtract, operators.Equals, operators.NotEquals, operators.Less, operators.LessEquals, operators.Greater, operators.GreaterEquals:
+		return c.binary(sign, args[0], args[1])
+	case operators.Multiply, operators.Divide, operators.Modulo:
+		return 0, c.fail("let the program send the result as a field", "uses %s, which rules do not have", sign)
+	case operators.Conditional:
+		return 0, c.fail("write 'if a then b' as !a || b", "uses ?:, which rules do not have")
+	}
+	if form, ok := forms[name]; ok {
+		return 0, c.fail("write "+form, "calls %s, which is not a function", name)
+	}
+	return 0, c.fail(languageHint, "calls the unknown function %.60q", name)
+}
+
+// typed emits the code of an operand of sign, which must have one of the types.
+func (c *compiler) typed(sign string, e ast.Expr, want ...dataType) (dataType, error) {
+	t, err := c.expression(e)
+	if err == nil && !slices.Contains(want, t) {
+		err = c.fail(sign+" needs "+typeNames[want[0]], "applies %s to %s, which is %s", sign, c.show(e), typeNames[t])
+	}
+	return t, err
+}
+
+func (c *compiler) unary(op, sign string, e ast.Expr, want ...dataType) (dataType, error) {
+	t, err := c.typed(sign, e, want...)
+	c.emit(&typesv1.Instruction{Op: op})
+	return t, err
+}
+
+func (c *compiler) logical(op string, args []ast.Expr) error {
+	for i, e := range args {
+		if _, err := c.typed(op, e, boolean); err != nil {
+			return err
+		}
+		if i > 0 {
+			c.emit(&typesv1.Instruction{Op: op})
+		}
+	}
+	return nil
+}
+
+// arithmetic has the type of each sum and difference.
+var arithmetic = map[string]map[[2]dataType]dataType{
+	"+": {{number, number}: number, {duration, duration}: duration, {instant, duration}: instant, {duration, instant}: instant},
+	"-": {{number, number}: number, {duration, duration}: duration, {instant, duration}: instant, {instant, instant}: duration},
+}
+
+func (c *compiler) binary(op string, left, right ast.Expr) (dataType, error) {
+	a, err := c.expression(left)
+	if err != nil {
+		return 0, err
+	}
+	b, err := c.expression(right)
+	if err != nil {
+		return 0, err
+	}
+	result, ok := boolean, a == b && (a != boolean || op == "==" || op == "!=")
+	if results := arithmetic[op]; results != nil {
+		result, ok = results[[2]dataType{a, b}]
+	}
+	if !ok {
+		return 0, c.mixed(op, left, right, a, b)
+	}
+	c.emit(&typesv1.Instruction{Op: op})
+	return result, nil
+}
+
+// mixed returns the error for operands whose types do not fit an operator.
+func (c *compiler) mixed(op string, left, right ast.Expr, a, b dataType) error {
+	hint, wanted := "check the types under data", a
+	if isLiteral(left) {
+		wanted = b
+	}
+	switch {
+	case a == boolean && (op[0] == '<' || op[0] == '>'):
+		hint = "write a < b < c as a < b && b < c"
+	case a == b || left.Kind() != ast.LiteralKind && right.Kind() != ast.LiteralKind:
+	case wanted == duration || wanted == instant && arithmetic[op] != nil:
+		hint = durationHint
+	case wanted == instant:
+		hint = timeHint
+	case wanted == text:
+		hint += ", or put the value in quotes"
+	case a == text || b == text:
+		hint += ", or remove the quotes"
+	}
+	return c.fail(hint, "applies %s to %s, %s, and %s, %s", op, c.show(left), typeNames[a], c.show(right), typeNames[b])
+}
+
+func (c *compiler) has(call ast.CallExpr) error {
+	if len(call.Args()) == 1 && !call.IsMemberFunction() {
+		if _, err := c.expression(call.Args()[0]); err != nil {
+			return err
+		}
+		switch c.code[len(c.code)-1].Op {
+		case "data", "meta", "last", "last_time":
+			c.emit(&typesv1.Instruction{Op: "has"})
+			return nil
+		}
+	}
+	return c.fail("write has(data.FIELD), has(meta.FIELD) or has(last.ACTION.FIELD)", "applies has to something else than one field")
+}
+
+func (c *compiler) in(e, list ast.Expr) error {
+	t, err := c.expression(e)
+	if err != nil {
+		return err
+	}
+	elements := list.AsList().Elements()
+	if len(elements) == 0 || slices.ContainsFunc(elements, func(e ast.Expr) bool { return !isLiteral(e) }) {
+		return c.fail(`write for example in ["card", "bank"]`, "needs a list of constants after in, not %s", c.show(list))
+	}
+	in := &typesv1.Instruction{Op: "in", Type: t}
+	for _, element := range elements {
+		v, err := c.literal(element)
+		if err != nil {
+			return err
+		}
+		if v.Type != t {
+			return c.mixed("in", e, element, t, v.Type)
+		}
+		in.Literals = append(in.Literals, v.Literals...)
+	}
+	c.emit(in)
+	return nil
+}

@@ -1,0 +1,147 @@
+package spec
+
+import (
+	"fmt"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	// anyState in from stands for every state that is not final, unless it is in a list or a state has that name.
+	anyState = "*"
+
+	transitionForm = "write transitions as - {from: a, action: b, to: c} or - [a, b, c]"
+)
+
+// written is a transition with the element of the list that it comes from.
+type written struct {
+	Transition
+	node *yaml.Node
+	// wild is set if From is anyState outside of a list.
+	wild bool
+}
+
+// transitions reads a list of transitions, with one transition for each state in a from.
+func (p *parser) transitions(n *yaml.Node) ([]written, error) {
+	items, err := p.list("transitions", n, MaxTransitions, transitionForm)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]written, 0, len(items))
+	lines := make(map[Transition]int, len(items))
+	for _, item := range items {
+		t, sources, err := p.transition(item)
+		if err != nil {
+			return nil, err
+		}
+		for _, t.From = range sources {
+			if line := lines[t.Transition]; line > 0 {
+				return nil, p.fail(item, fmt.Sprintf("the transition %s is given twice, first in line %d", t.Transition, line), "remove one of them")
+			}
+			lines[t.Transition] = item.Line
+			out = append(out, t)
+		}
+		if len(out) > MaxTransitions {
+			return nil, p.tooManySources(item)
+		}
+	}
+	return out, nil
+}
+
+func (p *parser) tooManySources(n *yaml.Node) error {
+	return p.fail(n, fmt.Sprintf("with one transition for each state in from there are too many, the limit is %d", MaxTransitions), "split the specification")
+}
+
+// transition reads one element of the list. It leaves t.From to the caller.
+func (p *parser) transition(n *yaml.Node) (t written, sources []string, err error) {
+	t.node = n
+	given := map[string]bool{}
+	read := func(name string, _, value *yaml.Node) (err error) {
+		switch given[name] = true; name {
+		case "from":
+			t.wild = target(value).Value == anyState
+			sources, err = p.names(name, value, CheckState)
+		case "action":
+			t.Action, err = p.checked(name, value, CheckAction)
+		case "to":
+			t.To, err = p.checked(name, value, CheckState)
+		}
+		return err
+	}
+	switch v := target(n); {
+	case v.Kind != yaml.SequenceNode:
+		err = p.fields("a transition", n, transitionFields, read)
+	case len(v.Content) != len(transitionFields):
+		err = p.fail(n, fmt.Sprintf("a transition has 3 elements, this has %d", len(v.Content)), transitionForm)
+	default:
+		for i := 0; i < len(v.Content) && err == nil; i++ {
+			err = read(transitionFields[i], nil, v.Content[i])
+		}
+	}
+	for _, name := range transitionFields {
+		if err == nil && !given[name] {
+			err = p.fail(n, "the transition has no field "+name, transitionForm)
+		}
+	}
+	return t, sources, err
+}
+
+// entersStar reports whether a system begins in, or leads to, a state that is named like anyState. initial may be empty.
+func entersStar(initial string, list []Transition) bool {
+	if initial == "" && len(list) > 0 {
+		initial = list[0].From
+	}
+	return initial == anyState || slices.ContainsFunc(list, func(t Transition) bool { return t.To == anyState })
+}
+
+// expand replaces anyState by the states that other transitions leave. A state's own transition with the same action has priority.
+func (p *parser) expand(initial string, list []written) ([]Transition, error) {
+	out := make([]Transition, len(list))
+	for i, t := range list {
+		out[i] = t.Transition
+	}
+	if entersStar(initial, out) || !slices.ContainsFunc(list, func(t written) bool { return t.wild }) {
+		return out, nil
+	}
+	sources := wildSources(list)
+	out = out[:0]
+	for _, t := range list {
+		from := []string{t.From}
+		if t.wild {
+			from = sources(t.Action)
+		}
+		if len(from) == 0 {
+			return nil, p.fail(t.node, fmt.Sprintf(`"*" stands for no state: each one is final, or has its own %s`, quote(t.Action)), "list the states in from")
+		}
+		for _, t.From = range from {
+			out = append(out, t.Transition)
+		}
+		if len(out) > MaxTransitions {
+			return nil, p.tooManySources(t.node)
+		}
+	}
+	return out, nil
+}
+
+// wildSources returns a function that gives the states that anyState stands for with an action.
+func wildSources(list []written) func(action string) []string {
+	var states []string
+	leaves := map[string]map[string]bool{}
+	for _, t := range list {
+		if t.wild {
+			continue
+		}
+		if leaves[t.From] == nil {
+			states, leaves[t.From] = append(states, t.From), map[string]bool{}
+		}
+		leaves[t.From][t.Action] = true
+	}
+	known := map[string][]string{}
+	return func(action string) []string {
+		if known[action] == nil {
+			known[action] = slices.DeleteFunc(slices.Clone(states), func(state string) bool { return leaves[state][action] })
+		}
+		return known[action]
+	}
+}
