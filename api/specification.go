@@ -126,6 +126,7 @@ func Applied(catalog *fsm.Catalog, before fsm.SpecView, namespace string, s *typ
 		resp.Added, resp.AddedCount = missing(s.GetTransitions(), before.Definition.GetTransitions())
 		resp.Removed, resp.RemovedCount = missing(before.Definition.GetTransitions(), s.GetTransitions())
 	}
+	addRemarks(resp, before.Definition, s)
 	return resp
 }
 

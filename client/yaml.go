@@ -8,7 +8,8 @@ import (
 
 // ApplyYAML stores the specification of a YAML document, as ApplySpecification does. Programs
 // call it when they start: a specification that has not changed stays as it is. file is the name of
-// the document in errors. An error also names the faulty line and how to fix it.
+// the document in errors. An error also names the faulty line and how to fix it. Only the server checks
+// the expressions of rules, and names the rule in place of the line.
 func (c *Client) ApplyYAML(ctx context.Context, file string, data []byte) (*Applied, error) {
 	return applyYAML(ctx, c, file, data)
 }
@@ -19,7 +20,8 @@ func (m *inProcess) ApplyYAML(ctx context.Context, file string, data []byte) (*A
 
 // ApplyYAMLAsync is ApplyYAML without waiting for a server. The client applies the document
 // before it begins the next instance of its specification, once a server is available.
-// ApplyYAMLAsync returns errors in the document at once.
+// ApplyYAMLAsync returns errors in the document at once, except for those in the expressions of
+// rules: run 'spex spec lint' to find these early.
 func (c *Client) ApplyYAMLAsync(file string, data []byte) error {
 	s, err := spec.Parse(file, data)
 	if err == nil {

@@ -38,9 +38,10 @@ func (f Finding) String() string {
 const maxCompared = 400
 
 // Lint looks for likely mistakes in a valid specification. The findings are in a
-// fixed order; there are none for most specifications.
+// fixed order; there are none for most specifications. Unlike 'spex spec lint', it leaves out the rules.
 func (s *Specification) Lint() []Finding {
 	l := &linter{s: s}
+	l.timeouts()
 	if len(s.Parts) > 0 {
 		l.pruning()
 		l.parts()
@@ -50,6 +51,7 @@ func (s *Specification) Lint() []Finding {
 		l.add(Warning, "NO_TRANSITIONS", "the specification has no transitions, so every step of an instance deviates", "add transitions")
 	} else {
 		l.initial()
+		l.star()
 		l.unreachable()
 	}
 	l.pruning()
@@ -181,9 +183,10 @@ func (l *linter) similar(what string, names []string, mentioned func(Transition)
 	report := func(a, b string) {
 		l.add(Warning, "SIMILAR_NAMES", fmt.Sprintf("%s %s and %s have nearly the same name", what, quote(a), quote(b)), "use one name if one thing is meant")
 	}
-	first := map[string]string{}
+	first, folds := map[string]string{}, make([]string, len(names))
 	for i, v := range names {
 		folded := fold(v)
+		folds[i] = folded
 		if other, ok := first[folded]; ok {
 			report(other, v)
 			continue
@@ -192,8 +195,8 @@ func (l *linter) similar(what string, names []string, mentioned func(Transition)
 		if i >= maxCompared {
 			continue
 		}
-		for _, other := range names[:i] {
-			if (count[v] == 1 || count[other] == 1) && oneLetterOff(fold(other), folded) {
+		for k, other := range names[:i] {
+			if (count[v] == 1 || count[other] == 1) && oneLetterOff(folds[k], folded) {
 				report(other, v)
 			}
 		}
@@ -203,7 +206,7 @@ func (l *linter) similar(what string, names []string, mentioned func(Transition)
 // oneLetterOff reports whether two words of at least five bytes differ by one edit that does
 // not change a digit: numbered names differ on purpose.
 func oneLetterOff(a, b string) bool {
-	if min(len(a), len(b)) < 5 || wording.Distance(a, b) != 1 {
+	if min(len(a), len(b)) < 5 || !oneEditApart(a, b) {
 		return false
 	}
 	digits := func(v string) string {
@@ -215,6 +218,17 @@ func oneLetterOff(a, b string) bool {
 		}, v)
 	}
 	return digits(a) == digits(b)
+}
+
+// oneEditApart takes linear time, since a server compares many pairs of names for each specification that it gets.
+func oneEditApart(a, b string) bool {
+	for a != "" && b != "" && a[0] == b[0] {
+		a, b = a[1:], b[1:]
+	}
+	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	return max(len(a), len(b)) <= 2 && wording.Distance(a, b) == 1
 }
 
 func (l *linter) spaces() {

@@ -14,6 +14,7 @@ func (l *linter) parts() {
 		all = append(all, p.Transitions...)
 		alone := &linter{s: &Specification{InitialState: p.InitialState, Transitions: p.Transitions}}
 		alone.initial()
+		alone.star()
 		alone.nondeterminism()
 		alone.loops()
 		alone.similarStates()

@@ -56,11 +56,20 @@ func (p *parser) find(n *yaml.Node, path string) *yaml.Node {
 
 // sourceAt returns the text from a place to the end of its line, up to MaxTextBytes. It counts lines as the YAML library does.
 func (p *parser) sourceAt(line, column int) string {
-	if line < p.cursor.line || line == p.cursor.line && column < p.cursor.column || p.cursor.line == 0 {
-		p.cursor = cursor{narrow(p.source), 1, 1}
+	if p.marks == nil {
+		p.marks = []cursor{{narrow(p.source), 1, 1}}
 	}
-	c := &p.cursor
-	for len(c.rest) > 0 && (c.line < line || c.line == line && c.column < column) {
+	before := func(c cursor) bool { return c.line < line || c.line == line && c.column < column }
+	c := p.marks[0]
+	for _, mark := range p.marks {
+		if before(mark) {
+			c = mark
+		}
+	}
+	for len(c.rest) > 0 && before(c) {
+		if len(p.marks[len(p.marks)-1].rest)-len(c.rest) > markEvery {
+			p.marks = append(p.marks, c)
+		}
 		r, size := utf8.DecodeRune(c.rest)
 		if c.column++; isBreak(r) && !bytes.HasPrefix(c.rest, []byte("\r\n")) {
 			c.line, c.column = c.line+1, 1
@@ -71,7 +80,10 @@ func (p *parser) sourceAt(line, column int) string {
 	return string(text)
 }
 
-// cursor is where sourceAt last stopped.
+// markEvery is the distance of parser.marks in bytes.
+const markEvery = 16 << 10
+
+// cursor is a place in a document.
 type cursor struct {
 	rest         []byte
 	line, column int

@@ -76,7 +76,8 @@ type parser struct {
 	file   string
 	source []byte
 	root   *yaml.Node
-	cursor cursor
+	// marks are places that sourceAt has passed, so that it reads a large document only once.
+	marks []cursor
 }
 
 // fail returns an error at the node; a nil node means that the place is not known.

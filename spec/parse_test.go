@@ -32,7 +32,7 @@ func load(t testing.TB, name string) (*Specification, []byte) {
 }
 
 func TestGoldenFilesAreCanonical(t *testing.T) {
-	for _, name := range []string{"order.yaml", "cycle.yaml", "empty.yaml", "parts.yaml"} {
+	for _, name := range []string{"order.yaml", "cycle.yaml", "empty.yaml", "parts.yaml", "rules.yaml"} {
 		s, want := load(t, name)
 		got, err := s.YAML()
 		if err != nil || !bytes.Equal(got, want) {
@@ -287,13 +287,19 @@ func TestYAMLAndProtoRoundTrip(t *testing.T) {
 		// Another reader of YAML agrees about the names.
 		var generic struct {
 			Name        string
-			Transitions []struct{ From, Action, To string }
+			Transitions []struct {
+				From       any
+				Action, To string
+			}
 		}
 		if err := yaml.Unmarshal(text, &generic); err != nil || generic.Name != s.Name || len(generic.Transitions) != len(s.Transitions) {
 			t.Fatalf("%v\n%s", err, text)
 		}
 		for i, tr := range generic.Transitions {
-			if Transition(tr) != s.Transitions[i] {
+			if reflect.DeepEqual(tr.From, []any{anyState}) {
+				tr.From = anyState
+			}
+			if want := s.Transitions[i]; tr.From != want.From || tr.Action != want.Action || tr.To != want.To {
 				t.Fatalf("got %+v, want %+v\n%s", tr, s.Transitions[i], text)
 			}
 		}
@@ -301,7 +307,7 @@ func TestYAMLAndProtoRoundTrip(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	for _, name := range []string{"order.yaml", "cycle.yaml", "empty.yaml", "parts.yaml"} {
+	for _, name := range []string{"order.yaml", "cycle.yaml", "empty.yaml", "parts.yaml", "rules.yaml"} {
 		_, data := load(f, name)
 		f.Add(data)
 	}

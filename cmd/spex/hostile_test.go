@@ -244,6 +244,7 @@ var hostileCommands = map[string][]string{
 	"spex spec discover":        {"LOG", "--name", allowed, "--case", "case", "--activity", "activity"},
 	"spex spec get":             {"a"},
 	"spex spec lint":            {"FILE"},
+	"spex spec schema":          {},
 	"spex spec list":            {},
 	"spex token create":         {"a", "--grant", "reader:*"},
 	"spex token list":           {},

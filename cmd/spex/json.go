@@ -201,6 +201,9 @@ type specAppliedJSON struct {
 	AcceptancesDropped      []transitionJSON `json:"acceptances_dropped"`       // those that are neither accepted nor specified now, up to 100
 	AcceptancesKeptCount    uint32           `json:"acceptances_kept_count"`    // the number of all kept ones
 	AcceptancesDroppedCount uint32           `json:"acceptances_dropped_count"` // the number of all dropped ones
+
+	Warnings []string `json:"warnings,omitempty"` // the warnings of `spec lint`, human-readable; absent without any
+	Changes  []string `json:"changes,omitempty"`  // the rules, fields and timeouts that differ from the previous version, human-readable; absent without any
 }
 
 // specJSON is a specification, as in spec get.
@@ -221,6 +224,8 @@ type specJSON struct {
 	Model             string           `json:"model"`                      // what the model begins with: `specification` or `learned`
 	CauseTimeout      *string          `json:"cause_timeout,omitempty"`    // a duration; absent for the default
 	Parts             []partJSON       `json:"parts,omitempty"`            // only for a specification in parts
+	Description       string           `json:"description,omitempty"`      // absent without one
+	specRulesJSON
 }
 
 // partJSON is one of the parts of a specification, which run concurrently.
@@ -243,6 +248,7 @@ type errorPolicyJSON struct {
 	DeviationNotEquivalent   string `json:"deviation_not_equivalent"`   // `accept` or `reject`
 	TransitionTimeout        string `json:"transition_timeout"`         // `accept` or `reject`
 	CoverageGap              string `json:"coverage_gap"`               // `accept` or `reject`
+	Rule                     string `json:"rule"`                       // `accept` or `reject`
 }
 
 // specInfoJSON is one element of the answer of spec list.

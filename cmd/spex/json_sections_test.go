@@ -71,7 +71,7 @@ var jsonCommands = []jsonSection{
 }
 
 // withoutJSON are the commands that have no result in JSON.
-var withoutJSON = []string{"dev", "drill agent", "lts convert", "lts minimize", "lts dot", "lts draw", "model draw"}
+var withoutJSON = []string{"dev", "drill agent", "lts convert", "lts minimize", "lts dot", "lts draw", "model draw", "spec schema"}
 
 // jsonObjects are the structs that several documents have. Others are shown within their document.
 var jsonObjects = []jsonSection{

@@ -244,10 +244,13 @@ func specToJSON(s *spec.Specification, version uint64) specJSON {
 			DeviationNotEquivalent:   action(policy.GetDeviationNotEquivalent()),
 			TransitionTimeout:        action(policy.GetTransitionTimeout()),
 			CoverageGap:              action(s.Policy.CoverageGap),
+			Rule:                     action(s.Policy.Rule),
 		},
-		HistoryLimit: s.HistoryLimit,
-		Model:        enumName(s.FirstModel.String(), "FIRST_MODEL_"),
-		CauseTimeout: durationJSON(m.GetCauseTimeout().AsDuration()),
+		Description:   s.Description,
+		specRulesJSON: specRulesToJSON(m),
+		HistoryLimit:  s.HistoryLimit,
+		Model:         enumName(s.FirstModel.String(), "FIRST_MODEL_"),
+		CauseTimeout:  durationJSON(m.GetCauseTimeout().AsDuration()),
 		Parts: cli.MapSlice(m.GetParts(), func(p *typesv1.SpecificationPart) partJSON {
 			return partJSON{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: cli.MapSlice(p.GetTransitions(), transitionToJSON)}
 		}),

@@ -142,26 +142,29 @@ type outputFlags struct {
 }
 
 func (f *outputFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.to, "to", "", "`format` of the result: aut, dot, mermaid or json (default by the name of the file)")
+	cmd.Flags().StringVar(&f.to, "to", "", "`format` of the result: aut, dot, mermaid, json or yaml (default by the name of the file)")
 	cmd.Flags().StringVar(&f.tauOut, "tau-out", "", "`name` of the internal action in the result: tau for mCRL2 (default i)")
 	cmd.Flags().BoolVar(&f.identifiers, "identifiers", false, "write actions as identifiers, with the names that formulas for mCRL2 have")
 }
 
-// write writes a system to standard output, or atomically to a file.
-func (f *outputFlags) write(a *cli.App, path string, s *lts.System) error {
+// write writes the system from the file source to standard output, or atomically to a file.
+func (f *outputFlags) write(a *cli.App, source, path string, s *lts.System) error {
+	if f.identifiers {
+		s = withIdentifiers(s)
+	}
+	if f.wantsSpec(path) {
+		return writeSpec(a, source, path, s)
+	}
 	format, known := ltsfile.FormatOf(path)
 	if f.to != "" {
 		var err error
 		if format, err = ltsfile.ParseFormat(f.to); err != nil {
-			return cli.Usagef("--to: %v", err)
+			return cli.Usagef("--to: %v, yaml", err)
 		}
 	} else if !known && path == stdio {
 		format = ltsfile.AUT
 	} else if !known {
-		return cli.Usagef("%s: the name does not show the format: end it in .aut, .dot, .mmd or .json, or give --to", path)
-	}
-	if f.identifiers {
-		s = withIdentifiers(s)
+		return cli.Usagef("%s: the name does not show the format: end it in .aut, .dot, .mmd, .json or .yaml, or give --to", path)
 	}
 	fill := func(w io.Writer) error {
 		// mCRL2 calls the internal action tau, and knows no escapes.
@@ -197,17 +200,18 @@ func newLTSConvertCommand(a *cli.App) *cobra.Command {
 		Use:   "convert IN OUT",
 		Short: "Write a transition system in another format",
 		Long: `Write a transition system in another format. OUT is a file, or - for standard output.
+As YAML it is a specification that is named after IN, and has only the transitions.
 
 The mCRL2 toolset reads .aut files that are written with --tau-out tau. To check formulas on
 them, give --identifiers too.`,
-		Example: "  spex lts convert order.yaml order.mmd\n  spex lts convert order.spex - --to dot\n  spex lts convert order.yaml order.aut --tau-out tau --identifiers",
+		Example: "  spex lts convert order.yaml order.mmd\n  spex lts convert order.mmd order.yaml\n  spex lts convert order.spex - --to dot\n  spex lts convert order.yaml order.aut --tau-out tau --identifiers",
 		Args:    cli.ExactArgs("IN", "OUT"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			f, err := loadSystem(args[0], systems)
 			if err != nil {
 				return err
 			}
-			return out.write(a, args[1], f.System)
+			return out.write(a, args[0], args[1], f.System)
 		},
 	}
 	systemFlags(cmd, &systems)
@@ -238,7 +242,7 @@ The equivalence is one of strong, dpbranching and branching.`,
 				return err
 			}
 			small := minimizeSystem(f.System, lts.Equivalence(e))
-			if err := out.write(a, path, small); err != nil {
+			if err := out.write(a, args[0], path, small); err != nil {
 				return err
 			}
 			a.Notef("%s: %s and %s, from %d and %d", args[0], cli.Plural(small.LTS.States(), "state"), cli.Plural(small.LTS.Transitions(), "transition"),
@@ -283,7 +287,7 @@ func newLTSDotCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			out := outputFlags{to: string(ltsfile.DOT), tauOut: f.internal}
-			return out.write(a, stdio, f.System)
+			return out.write(a, args[0], stdio, f.System)
 		},
 	}
 	systemFlags(cmd, &systems)

@@ -27,6 +27,7 @@ func newSpecCommand(a *cli.App) *cobra.Command {
 		newSpecDeleteCommand(a),
 		newSpecLintCommand(a),
 		newSpecDiscoverCommand(a),
+		newSpecSchemaCommand(a),
 	)
 }
 
@@ -36,8 +37,11 @@ func newSpecApplyCommand(a *cli.App) *cobra.Command {
 		Short: "Apply specifications, or new versions of them",
 		Long: `Apply specifications to the namespace, and new versions of those that changed. The
 command reads and checks all files before it applies the first one. "-" reads standard input.
+A file that ends in .mmd or .mermaid is a flat Mermaid state diagram: the specification is
+named after the file, and every step is checked.
 
-For a new version it shows the transitions that changed, and which acceptances still hold.`,
+It shows the warnings of 'spex spec lint'. For a new version it shows the transitions, rules
+and timeouts that changed, and which acceptances still hold.`,
 		Example: "  spex spec apply order.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -52,7 +56,7 @@ For a new version it shows the transitions that changed, and which acceptances s
 	}
 }
 
-// parseSpecs reads all files. The error joins the problems of all of them.
+// parseSpecs reads all files, and shows the warnings of lint. The error joins the problems of all of them.
 func parseSpecs(a *cli.App, files []string) ([]*spec.Specification, error) {
 	var errs []error
 	var specs []*spec.Specification
@@ -66,6 +70,9 @@ func parseSpecs(a *cli.App, files []string) ([]*spec.Specification, error) {
 		if other, twice := from[s.Name]; twice {
 			errs = append(errs, fmt.Errorf("%s: the specification %q is in %s too: keep one of them", file, s.Name, other))
 		}
+		for _, warning := range compile.Warnings(s) {
+			a.Warnf("%s: %s", file, warning)
+		}
 		from[s.Name] = file
 		specs = append(specs, s)
 	}
@@ -77,7 +84,7 @@ func parseSpec(a *cli.App, file string) (*spec.Specification, error) {
 	if err != nil {
 		return nil, err
 	}
-	return compile.Parse(name, data)
+	return decodeSpec(name, data)
 }
 
 // readSpecDocument reads a file, or standard input for "-", and returns its name for messages.
@@ -112,12 +119,16 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			AddedCount: resp.GetAddedCount(), RemovedCount: resp.GetRemovedCount(), TakenOver: resp.GetTakenOver(),
 			AcceptancesKept: transitionsToJSON(resp.GetAcceptancesKept()), AcceptancesKeptCount: resp.GetAcceptancesKeptCount(),
 			AcceptancesDropped: transitionsToJSON(resp.GetAcceptancesDropped()), AcceptancesDroppedCount: resp.GetAcceptancesDroppedCount(),
+			Warnings: compile.Warnings(s), Changes: resp.GetChanges(),
 		})
 	}
 	// The output includes what was applied before a failure: it stays applied.
 	err := a.Emit(out, func(w io.Writer, p cli.Painter) {
 		for _, r := range out {
 			drawApplied(w, p, r)
+			for _, change := range r.Changes {
+				cli.Printf(w, "  %s\n", change)
+			}
 			drawAcceptances(w, "still accepted", r.AcceptancesKept, r.AcceptancesKeptCount)
 			drawAcceptances(w, "no longer accepted", r.AcceptancesDropped, r.AcceptancesDroppedCount)
 		}

@@ -53,13 +53,13 @@ func lintSpec(a *cli.App, file string) (lintJSON, error) {
 	if err != nil {
 		return out, err
 	}
-	s, err := compile.Parse(name, data)
+	s, err := decodeSpec(name, data)
 	if err != nil {
 		out.Findings = append(out.Findings, parseFinding(err))
 		return out, nil
 	}
 	out.Name, out.Valid = s.Name, true
-	for _, f := range s.Lint() {
+	for _, f := range compile.Lint(s) {
 		out.Findings = append(out.Findings, findingJSON{Severity: string(f.Severity), Code: f.Code, Message: f.Message, Hint: f.Hint})
 	}
 	return out, nil
@@ -83,7 +83,7 @@ func drawLint(w io.Writer, p cli.Painter, files []lintJSON) {
 		for _, finding := range f.Findings {
 			where := f.File
 			if finding.Line > 0 {
-				where = fmt.Sprintf("%s:%d:%d", f.File, finding.Line, finding.Column)
+				where = fmt.Sprintf("%s:%d:%d", f.File, finding.Line, max(finding.Column, 1))
 			}
 			cli.Printf(w, "%s: %s: %s", where, p.Paint(styles[finding.Severity], finding.Severity), finding.Message)
 			if finding.Hint != "" {

@@ -126,6 +126,8 @@ func TestRefusalsOfThisPackage(t *testing.T) {
 		{name: "large body", method: "POST", path: "/v1/namespaces/default/instances", body: big, status: 413, says: "more than 1000 bytes"},
 		{name: "large upload", method: "POST", path: "/v1/namespaces/default/specifications", body: strings.Repeat("#", 6000), status: 413, says: "more than 5000 bytes"},
 		{name: "bad YAML", method: "POST", path: "/v1/namespaces/default/specifications", body: "name: x\nwhat: y\n", status: 400, says: "body:2"},
+		{name: "bad rule", method: "POST", path: "/v1/namespaces/default/specifications", status: 400, says: "body:3:40: rules[0].require",
+			body: "name: x\ntransitions: [[a, go, b]]\nrules: [{name: r, action: go, require: count.og == 0}]"},
 		{name: "bad version", method: "GET", path: "/v1/namespaces/default/specifications/x?version=new", status: 400, says: "give a number"},
 		{name: "unknown parameter of ours", method: "GET", path: "/v1/namespaces/default/models/x?version=1", status: 400, says: `no parameter "version"`},
 		{name: "bad model", method: "POST", path: "/v1/namespaces/default/models/x/import", body: "hello", status: 400, says: "Content-Type: application/json"},

@@ -69,7 +69,7 @@ func programs(s *spec.Specification) (list [][]*typesv1.Instruction, err error) 
 	}
 	actions := s.Actions()
 	for i, r := range s.Rules {
-		c := compiler{fields: s.Data, actions: actions, atInit: slices.Contains(r.Actions, spec.Initialisation)}
+		c := compiler{rule: r.Name, fields: s.Data, actions: actions, atInit: slices.Contains(r.Actions, spec.Initialisation)}
 		if r.Require != "" {
 			err = c.compile(fmt.Sprintf("rules[%d].require", i), r.Require, boolean, "write a condition, such as data.amount > 0")
 		} else if d, _ := spec.ParseDuration(r.Within); d > 0 {
@@ -92,12 +92,12 @@ type compiler struct {
 	// atInit is set if the expression applies to the initialisation, which has no data.
 	atInit bool
 
-	// path names the expression in errors.
-	path   string
-	source string
-	info   *ast.SourceInfo
-	code   []*typesv1.Instruction
-	nodes  int
+	// rule and path name the expression in errors.
+	rule, path string
+	source     string
+	info       *ast.SourceInfo
+	code       []*typesv1.Instruction
+	nodes      int
 }
 
 func (c *compiler) compile(path, source string, want dataType, hint string) error {
@@ -118,7 +118,7 @@ func (c *compiler) compile(path, source string, want dataType, hint string) erro
 	case got != want:
 		return c.fail(hint, "is %s, not %s", typeNames[got], typeNames[want])
 	case c.nodes > spec.MaxExpressionNodes:
-		return &spec.FieldError{Field: path, Problem: fmt.Sprintf("has %d operands and operators, the limit is %d", c.nodes, spec.MaxExpressionNodes),
+		return &spec.FieldError{Field: path, Problem: fmt.Sprintf("of %q has %d operands and operators, the limit is %d", c.rule, c.nodes, spec.MaxExpressionNodes),
 			Hint: "divide it into several rules", Kind: spec.Limit}
 	}
 	return nil
@@ -132,7 +132,7 @@ func (c *compiler) emit(in *typesv1.Instruction) {
 }
 
 func (c *compiler) fail(hint, format string, args ...any) error {
-	return &spec.FieldError{Field: c.path, Problem: fmt.Sprintf(format, args...), Hint: hint, Kind: spec.Malformed}
+	return &spec.FieldError{Field: c.path, Problem: fmt.Sprintf("of %q ", c.rule) + fmt.Sprintf(format, args...), Hint: hint, Kind: spec.Malformed}
 }
 
 // quotedText matches the texts in an expression, which say nothing about its syntax.

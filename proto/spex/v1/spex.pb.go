@@ -3675,8 +3675,13 @@ type ApplySpecificationResponse struct {
 	AcceptancesDropped      []*v1.Transition `protobuf:"bytes,231,rep,name=acceptances_dropped,json=acceptancesDropped,proto3" json:"acceptances_dropped,omitempty"`
 	AcceptancesKeptCount    uint32           `protobuf:"varint,232,opt,name=acceptances_kept_count,json=acceptancesKeptCount,proto3" json:"acceptances_kept_count,omitempty"`
 	AcceptancesDroppedCount uint32           `protobuf:"varint,233,opt,name=acceptances_dropped_count,json=acceptancesDroppedCount,proto3" json:"acceptances_dropped_count,omitempty"`
-	unknownFields           protoimpl.UnknownFields
-	sizeCache               protoimpl.SizeCache
+	// Likely mistakes in the specification, for people. After 100, a last element counts the rest.
+	Warnings []string `protobuf:"bytes,500,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The rules, fields and timeouts that differ from the previous version, for people: the old form after "-", the new one after
+	// "+". After 100, a last element counts the rest.
+	Changes       []string `protobuf:"bytes,501,rep,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ApplySpecificationResponse) Reset() {
@@ -3826,6 +3831,20 @@ func (x *ApplySpecificationResponse) GetAcceptancesDroppedCount() uint32 {
 		return x.AcceptancesDroppedCount
 	}
 	return 0
+}
+
+func (x *ApplySpecificationResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ApplySpecificationResponse) GetChanges() []string {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
 }
 
 type GetSpecificationRequest struct {
@@ -9530,7 +9549,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11unevaluated_error\x18\b \x01(\tR\x10unevaluatedError\"M\n" +
 	"\x19ApplySpecificationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"\x98\x06\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"\xd0\x06\n" +
 	"\x1aApplySpecificationResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x18\n" +
@@ -9552,7 +9571,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x10acceptances_kept\x18\xe6\x01 \x03(\v2\x19.spex.types.v1.TransitionR\x0facceptancesKept\x12K\n" +
 	"\x13acceptances_dropped\x18\xe7\x01 \x03(\v2\x19.spex.types.v1.TransitionR\x12acceptancesDropped\x125\n" +
 	"\x16acceptances_kept_count\x18\xe8\x01 \x01(\rR\x14acceptancesKeptCount\x12;\n" +
-	"\x19acceptances_dropped_count\x18\xe9\x01 \x01(\rR\x17acceptancesDroppedCount\"e\n" +
+	"\x19acceptances_dropped_count\x18\xe9\x01 \x01(\rR\x17acceptancesDroppedCount\x12\x1b\n" +
+	"\bwarnings\x18\xf4\x03 \x03(\tR\bwarnings\x12\x19\n" +
+	"\achanges\x18\xf5\x03 \x03(\tR\achanges\"e\n" +
 	"\x17GetSpecificationRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

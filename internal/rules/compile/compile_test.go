@@ -1,0 +1,190 @@
+package compile
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/internal/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+const head = `name: s
+transitions: [[open, pay, open], [open, refund, open], [open, mark-paid, done]]
+data: {amount: number, who: text, due: time, ttl: duration, ok: bool}
+`
+
+func document(expression string) []byte {
+	return fmt.Appendf(nil, "%srules:\n- name: r\n  action: pay\n  require: %q", head, expression)
+}
+
+func compiled(document []byte) (*typesv1.Specification, error) {
+	s, err := Parse("s", document)
+	if err != nil {
+		return nil, err
+	}
+	return Specification(s.Proto())
+}
+
+// frozen has expressions with their programs, which are stored: see the comment of the package.
+var frozen = map[string]string{
+	`sum.refund.amount + data.amount <= meta["amount"]`:                    "sum,2,refund,amount data,2,amount + meta,2,amount <=",
+	`count["mark-paid"] in [1, -2.50]`:                                     "count,2,mark-paid in,2,1,-2.50",
+	`data.ok && true && !meta.ok && false || has(last.pay.who)`:            "data,5,ok const,5,true && meta,5,ok ! && const,5,false && last,1,pay,who has ||",
+	`time - last.__initialisation__.time > -duration("1d")`:                "time,3 last_time,3,__initialisation__ - const,4,1d neg >",
+	`timestamp("2026-03-14T09:00:00Z") != data.due`:                        "const,3,2026-03-14T09:00:00Z data,3,due !=",
+	"'größe😀' < 'b' ||\n 99999999999999999999.000000000000000001 >= 1e-18": "const,1,größe😀 const,1,b < const,2,99999999999999999999.000000000000000001 const,2,1e-18 >= ||",
+	`1 - (2 - -3) == -(.5) - 4`:                                            "const,2,1 const,2,2 const,2,-3 - - const,2,.5 neg const,2,4 - ==",
+}
+
+func TestProgramsAreFrozen(t *testing.T) {
+	for expression, want := range frozen {
+		m, err := compiled(document(expression))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, in := range m.Rules[0].Program {
+			parts := slices.DeleteFunc([]string{in.Op, fmt.Sprint(int(in.Type)), in.Action, in.Field}, func(s string) bool { return s == "" || s == "0" })
+			got = append(got, strings.Join(append(parts, in.Literals...), ","))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s\ngot  %s\nwant %s", expression, got, want)
+		}
+	}
+}
+
+var mistakes = map[string]string{
+	`count.refnd == 0`:                    `has the unknown action "refnd" (did you mean "refund"?)`,
+	`count.mark-paid == 0`:                `write ["mark-paid"] in place of .mark-paid`,
+	`count.mark paid == 0`:                `like count["mark paid"]`,
+	`data.amuont > 0`:                     `has the undeclared field "amuont" (did you mean "amount"?)`,
+	`meta.colour == ""`:                   "declare it under data",
+	`amount > 0`:                          "did you mean data.amount",
+	`data.who == staff`:                   "put a text in quotes",
+	`data.amount > "5"`:                   `applies > to data.amount, a number, and "5", a text (check the types under data, or remove the quotes)`,
+	`data.who in ["a", 1]`:                "put the value in quotes",
+	`data.who in [meta.who]`:              "needs a list of constants",
+	`data.who in meta`:                    "needs a list of constants",
+	`time + 5 > data.due`:                 durationHint,
+	`time + 5m > data.due`:                durationHint,
+	`data.ttl > duration("5")`:            durationHint,
+	`time > "2026-01-01"`:                 timeHint,
+	`time + time > time`:                  "applies + to time, a time, and time, a time",
+	`0 < data.amount < 5`:                 "a < b && b < c",
+	`data.amount`:                         "is a number, not a bool",
+	`data.ok && data.amount`:              "&& needs a bool",
+	`-data.who == ""`:                     "- needs a number",
+	`sum.pay > 0`:                         "write sum.ACTION.FIELD",
+	`count(pay) > 0`:                      "write count.ACTION",
+	`sum.pay.who == ""`:                   `sums "who", which is a text`,
+	`last.__initialisation__.ok`:          "use meta.ok",
+	`has(count.pay)`:                      "write has(data.FIELD)",
+	`data.amount * 2 > 0`:                 "uses *",
+	`data.ok ? true : false`:              "uses ?:",
+	`data.who.startsWith("a")`:            `unknown function "startsWith"`,
+	`data.who != null`:                    "has() tests",
+	`data.amount > 0x10`:                  "cannot use the number 0x10",
+	`data.amount > 0.0000000000000000001`: "18 after",
+	`data.amount > 99999999999999999999`:  "with .0",
+	`data.amount = 5`:                     "compare with ==",
+	`data.ok and meta.ok`:                 "write &&",
+	`(data.amount >`:                      "ends too early",
+	strings.Repeat("-(", 1000) + "1" + strings.Repeat(")", 1000): "limit",
+}
+
+func TestErrors(t *testing.T) {
+	for expression, want := range mistakes {
+		_, err := Parse("s", document(expression))
+		if got := fmt.Sprint(err); !strings.HasPrefix(got, `s:7:12: rules[0].require of "r" `) || !strings.Contains(got, want) {
+			t.Errorf("%.80s\ngot  %s\nwant %s", expression, got, want)
+		}
+	}
+	for rule, want := range map[string]string{
+		"action: pay, expect: refund, within: data.due":       `s:4:56: rules[0].within of "r" is a time, not a duration`,
+		"action: [pay, __initialisation__], require: data.ok": "use meta.ok",
+	} {
+		if _, err := Parse("s", []byte(head+"rules: [{name: r, "+rule+"}]")); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s\ngot  %v\nwant %s", rule, err, want)
+		}
+	}
+}
+
+func TestLimitOfNodes(t *testing.T) {
+	chain, list := strings.Repeat(" || data.ok", spec.MaxExpressionNodes/2-1), "data.amount in ["+strings.Repeat("1, ", spec.MaxExpressionNodes-2)
+	for fits, larger := range map[string]string{"!data.ok" + chain: "!has(data.ok)" + chain, list + "]": list + "1]"} {
+		m, err := compiled(document(fits))
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.Rules[0].Require = larger // the program that comes with it does not count
+		_, err = Specification(m)
+		if e, ok := errors.AsType[*spec.FieldError](err); !ok || e.Kind != spec.Limit {
+			t.Errorf("%s: %v", larger, err)
+		}
+	}
+}
+
+func TestLint(t *testing.T) {
+	const base = "name: s\ntransitions: [[new, pay, paid], [paid, remind, paid], [paid, ship, sent], [paid, cancel, gone]]\n"
+	rule := func(fields string) string { return base + "rules: [{name: r, " + fields + "}]\n" }
+	for text, want := range map[string]string{
+		rule("action: ship, require: time > last.pay.time"):                         "",
+		rule("action: ship, require: time > last.remind.time"):                      "LAST_WITHOUT_STEP",
+		rule("action: remind, require: time > last.remind.time"):                    "LAST_WITHOUT_STEP",
+		rule("action: ship, require: count.remind == 0 || time > last.remind.time"): "",
+		rule("action: ship, require: has(last.remind.time)"):                        "",
+		rule("action: ship, require: 1 < 2"):                                        "CONSTANT_RULE",
+		rule("action: ship, per: k, require: data.k") + "data: {k: bool}":           "PER_WITHOUT_TOTALS",
+		rule("action: __initialisation__, expect: [ship, cancel], within: 1d"):      "",
+		rule("action: pay, expect: ship, within: 1d"):                               "DEADLINE_STAYS_OPEN",
+		rule("action: ship, expect: pay, within: 1d"):                               "DEADLINE_NEVER_MET",
+		base + "data: {k: text}":                                                    "UNUSED_FIELD",
+		base + "timeouts: {piad: 1m}":                                               "UNKNOWN_STATE",
+		base + "timeouts: {paid: 1m, sent: 1m, gone: none}":                         "TIMEOUT_IN_FINAL_STATE",
+		"name: s\ntransitions: [['*', reset, a], [a, go, b]]":                       "STAR_IS_A_STATE",
+		"name: s\ntransitions: [[a, go, '*'], ['*', go, b]]":                        "",
+	} {
+		s, err := Parse("s", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		for _, f := range Lint(s) {
+			got += f.Code
+		}
+		if got != want {
+			t.Errorf("%s\ngot %v, want %s", text, Lint(s), want)
+		}
+	}
+}
+
+// FuzzExpression checks that an expression is refused with its line, or gives a program that the evaluator runs.
+func FuzzExpression(f *testing.F) {
+	for _, seeds := range []map[string]string{frozen, mistakes} {
+		for expression := range seeds {
+			f.Add(expression)
+		}
+	}
+	f.Fuzz(func(t *testing.T, expression string) {
+		m, err := compiled(document(expression))
+		if e, ok := errors.AsType[*spec.ParseError](err); ok && e.Line > 0 {
+			return
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		set := rules.New(m)
+		res := set.Check(nil, &rules.Step{Seq: 2, Action: "pay", Data: rules.DataOf(map[string]string{"amount": "1", "ok": "true"})})
+		if int(res.Passed)+len(res.Findings) != 1 {
+			t.Fatalf("%+v", res)
+		}
+		for _, found := range res.Findings {
+			if found = set.Explain(found, "i"); found.Kind == rules.Unchecked && found.Reason == 0 {
+				t.Fatal(found.Explanation)
+			}
+		}
+	})
+}

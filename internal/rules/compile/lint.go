@@ -1,0 +1,138 @@
+package compile
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spexio/spex/internal/wording"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// Lint returns the findings of s.Lint and, if its rules compile, the likely mistakes in these.
+func Lint(s *spec.Specification) []spec.Finding {
+	l := linter{findings: s.Lint(), initial: s.InitialState, transitions: s.Transitions, leaving: map[string][]spec.Transition{}}
+	code, err := programs(s)
+	if err != nil || len(s.Rules)+len(s.Data) == 0 {
+		return l.findings
+	}
+	for _, t := range s.Transitions {
+		l.leaving[t.From] = append(l.leaving[t.From], t)
+	}
+	unused := maps.Clone(s.Data)
+	for i, r := range s.Rules {
+		if r.Require != "" {
+			l.unguardedLast(r, code[i])
+			l.condition(r, code[i])
+		} else {
+			l.deadline(r)
+		}
+		for _, in := range code[i] {
+			delete(unused, in.Field)
+		}
+		for _, field := range r.Per {
+			delete(unused, field)
+		}
+	}
+	for _, field := range slices.Sorted(maps.Keys(unused)) {
+		l.add(spec.Note, "UNUSED_FIELD", "steps may have fields that are not declared", "no rule reads the field %q", field)
+	}
+	return l.findings
+}
+
+// Warnings returns the warnings of Lint, each with its hint.
+func Warnings(s *spec.Specification) []string {
+	list := []string{}
+	for _, f := range Lint(s) {
+		if f.Severity == spec.Warning {
+			list = append(list, fmt.Sprintf("%s (%s)", f.Message, f.Hint))
+		}
+	}
+	return list
+}
+
+type linter struct {
+	findings    []spec.Finding
+	initial     string
+	transitions []spec.Transition
+	leaving     map[string][]spec.Transition
+}
+
+func (l *linter) add(severity spec.Severity, code, hint, format string, args ...any) {
+	l.findings = append(l.findings, spec.Finding{Severity: severity, Code: code, Message: fmt.Sprintf(format, args...), Hint: hint})
+}
+
+func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
+	totals := slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Action != "" })
+	switch {
+	case totals:
+	case !slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Field != "" || in.Op == "time" }):
+		l.add(spec.Warning, "CONSTANT_RULE", "write fields like data.amount, without quotes", "rule %q has the same result for every step", r.Name)
+	case len(r.Per) > 0:
+		l.add(spec.Warning, "PER_WITHOUT_TOTALS", "remove per", "rule %q has per, but no count, sum or last to keep apart", r.Name)
+	}
+}
+
+// unguardedLast reports a condition that reads a step that need not have happened, and does not test for it.
+func (l *linter) unguardedLast(r spec.Rule, code []*typesv1.Instruction) {
+	done := map[string]bool{}
+	for i, in := range code {
+		if in.Op == "count" || i+1 < len(code) && code[i+1].Op == "has" {
+			done[in.Action] = true
+		}
+	}
+	for _, in := range code {
+		if in.Op != "last" && in.Op != "last_time" || done[in.Action] || in.Action == spec.Initialisation {
+			continue
+		}
+		done[in.Action] = true
+		possible, _ := l.explore([]string{l.initial}, []string{in.Action})
+		if i := slices.IndexFunc(r.Actions, func(a string) bool { return possible[a] || a == spec.Initialisation }); i >= 0 {
+			l.add(spec.Warning, "LAST_WITHOUT_STEP", fmt.Sprintf("begin it with count[%q] == 0 ||", in.Action),
+				"rule %q is unchecked for a %q without an earlier %q", r.Name, r.Actions[i], in.Action)
+			return
+		}
+	}
+}
+
+func (l *linter) deadline(r spec.Rule) {
+	var opened []string
+	if slices.Contains(r.Actions, spec.Initialisation) {
+		opened = append(opened, l.initial)
+	}
+	for _, t := range l.transitions {
+		if slices.Contains(r.Actions, t.Action) {
+			opened = append(opened, t.To)
+		}
+	}
+	switch possible, final := l.explore(opened, r.Expect); {
+	case !slices.ContainsFunc(r.Expect, func(a string) bool { return possible[a] }):
+		l.add(spec.Warning, "DEADLINE_NEVER_MET", "add the missing transition, or swap action and expect",
+			"rule %q expects %s, which cannot follow %s", r.Name, wording.List(r.Expect, "or"), wording.List(r.Actions, "or"))
+	case len(final) > 0:
+		l.add(spec.Note, "DEADLINE_STAYS_OPEN", "if that end is fine, add the action that leads there to expect",
+			"an instance that ends in %s can become overdue by rule %q", wording.List(final, "or"), r.Name)
+	}
+}
+
+// explore follows all paths from some states, each up to the first action of until. It returns the actions on them, and the final
+// states that are reached without one of until.
+func (l *linter) explore(todo, until []string) (actions map[string]bool, final []string) {
+	actions = map[string]bool{}
+	for seen := map[string]bool{}; len(todo) > 0; todo = todo[1:] {
+		state := todo[0]
+		if seen[state] {
+			continue
+		}
+		if seen[state] = true; len(l.leaving[state]) == 0 {
+			final = append(final, state)
+		}
+		for _, t := range l.leaving[state] {
+			if actions[t.Action] = true; !slices.Contains(until, t.Action) {
+				todo = append(todo, t.To)
+			}
+		}
+	}
+	return actions, final
+}
