@@ -106,11 +106,12 @@ func (c *Catalog) eraseNotifications(e eraser) {
 		}
 		for _, seen := range []*statev1.Seen{t.GetSeen(), t.GetMessage().GetSeen()} {
 			if e.names(seen.GetLastInstance()) {
-				seen.LastInstance = erasedID
+				seen.LastInstance, seen.Finding = erasedID, ""
+			} else if seen != nil && e.quotedIn(seen.Finding) {
+				seen.Finding = ""
 			}
 		}
-		// An explanation may quote request ids, which programs often make of the identifier.
-		if slices.ContainsFunc(e.instances, func(in *statev1.ErasedInstance) bool { return strings.Contains(t.GetExplanation(), in.GetId()) }) {
+		if e.quotedIn(t.GetExplanation()) {
 			t.Explanation = ""
 		}
 	}
@@ -118,6 +119,12 @@ func (c *Catalog) eraseNotifications(e eraser) {
 	if _, tooLarge := c.notes.Keep(&statev1.Note{Name: notifyNote, Value: value}); tooLarge != nil {
 		_, _ = c.notes.Keep(&statev1.Note{Name: notifyNote}) // a removal never fails
 	}
+}
+
+// quotedIn reports whether an explanation has an erased identifier. It may quote request ids, which programs often make of
+// the identifier.
+func (e eraser) quotedIn(explanation string) bool {
+	return slices.ContainsFunc(e.instances, func(in *statev1.ErasedInstance) bool { return strings.Contains(explanation, in.GetId()) })
 }
 
 // overtaken reports whether an erasure has finished since a command was made, which knew the erasures up to a number.

@@ -114,9 +114,10 @@ func TestCatalogErasesAfterAllShards(t *testing.T) {
 	l.do(&statev1.Command{Principal: "ann", Kind: &statev1.Command_RejectDeviations{RejectDeviations: &statev1.RejectDeviations{
 		Spec: orderKey.Proto(), Transitions: []*typesv1.Transition{handOver("jump")}, Owner: "ann", Reason: "seen at zelda.",
 	}}})
-	seen := &statev1.Seen{LastInstance: "zelda"}
+	seen := &statev1.Seen{LastInstance: "zelda", Finding: "60 <= 50 is false"}
 	note := &statev1.Command{Kind: &statev1.Command_KeepNote{KeepNote: &statev1.Note{Name: notifyNote, Value: marshal(t, &statev1.NotifyState{Topics: []*statev1.Topic{
 		{Namespace: "default", Explanation: "waited for zelda-pay", Seen: seen, Message: &statev1.NotifyMessage{Seen: seen}}, {Seen: seen},
+		{Seen: &statev1.Seen{LastInstance: "other", Finding: "for the customer zelda"}},
 	}})}}}
 	l.do(note)
 	number := l.do(eraseCommand(0, "zelda")).(*CatalogResult).Version
@@ -131,7 +132,7 @@ func TestCatalogErasesAfterAllShards(t *testing.T) {
 	}
 	wantErased := func(when string) {
 		t.Helper()
-		if l.mentions("zelda") != 0 || l.mentions("seen at (erased).") != 3 || c.Erased() != (ErasureMark{number, l.index}) {
+		if l.mentions("zelda") != 0 || l.mentions("is false") != 0 || l.mentions("seen at (erased).") != 3 || c.Erased() != (ErasureMark{number, l.index}) {
 			t.Fatalf("%s, in entry %d: %v\n%q", when, l.index, c.Erased(), dump(t, c))
 		}
 	}

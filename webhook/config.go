@@ -1,4 +1,4 @@
-// Package webhook tells a receiver over HTTP what deviates and what times out. One node of a cluster sends: the
+// Package webhook tells a receiver over HTTP about deviations, rules and timeouts. One node of a cluster sends: the
 // leader of the catalog. It keeps there what it has told, so that the next leader continues.
 package webhook
 
@@ -129,7 +129,7 @@ func (c *Config) now() time.Time {
 }
 
 func (c *Config) rules() digest.Rules {
-	return digest.Rules{Every: c.Every, Kinds: c.Kinds, Namespaces: c.Namespaces, Specs: c.Specs}
+	return digest.Rules{Every: c.Every, Kinds: c.Kinds, Namespaces: c.Namespaces, Specs: c.Specs, Resolves: c.Format == format.Alertmanager}
 }
 
 // mutes reports whether nobody is told about a version of a specification.

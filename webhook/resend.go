@@ -17,6 +17,8 @@ const (
 	resendEvery = time.Minute
 	// resolveFor is how long an alert that has ended early is still sent, in case an instance misses a request.
 	resolveFor = 5 * time.Minute
+	// gatherFor is the time from a withdrawal to the request that tells it.
+	gatherFor = 5 * time.Second
 )
 
 // alerts has what Alertmanager should know. An alert outlives its topic; the next leader sends only those that still
@@ -29,7 +31,7 @@ type alerts struct {
 }
 
 // alertKey has what the labels of an alert have.
-type alertKey struct{ kind, namespace, spec, from, action, to string }
+type alertKey struct{ kind, namespace, spec, from, action, to, rule string }
 
 type activeAlert struct {
 	format.Alert
@@ -47,7 +49,8 @@ func (w *session) trackAlerts(topics ...*statev1.Topic) {
 			continue // its message comes first
 		}
 		tr, a := t.GetTransition(), w.format.AlertAbout(t)
-		w.alerts.active[alertKey{t.GetKind(), t.GetNamespace(), t.GetSpec(), tr.GetFrom(), tr.GetAction(), tr.GetTo()}] = &activeAlert{a, a.Ends}
+		until := a.Message.Time.Add(2 * w.cfg.Every) // also if withdrawals have ended it: an instance may have missed that
+		w.alerts.active[alertKey{t.GetKind(), t.GetNamespace(), t.GetSpec(), tr.GetFrom(), tr.GetAction(), tr.GetTo(), t.GetRule()}] = &activeAlert{a, until}
 	}
 }
 
@@ -57,6 +60,13 @@ func (w *session) resolveMuted(now time.Time) {
 		if m := a.Message; a.Ends.After(now) && w.cfg.mutes(m.Namespace, m.Spec, m.Version) {
 			a.Ends, a.until, w.alerts.due = now, now.Add(resolveFor), now
 		}
+	}
+}
+
+// resendSoon brings the next request forward, but lets further news gather.
+func (a *alerts) resendSoon(now time.Time) {
+	if soon := now.Add(gatherFor); soon.Before(a.due) {
+		a.due = soon
 	}
 }
 

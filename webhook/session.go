@@ -133,6 +133,9 @@ func (w *session) take(r *spexv1.WatchResponse) {
 		if !w.cfg.mutes(report.GetNamespace(), report.GetSpec(), report.GetSpecVersion()) {
 			w.digest.Take(report, now)
 		}
+		if report.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
+			w.alerts.resendSoon(now)
+		}
 		w.keepWithin(now, keepEvery) // also if the report does not count: the next leader continues behind it
 	}
 	for _, gap := range r.GetGaps() {

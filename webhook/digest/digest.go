@@ -27,15 +27,27 @@ const (
 	Timeout = "timeout"
 	// Lost is a held step that could not be applied.
 	Lost = "lost"
+	// RuleBroken is a rule that steps break.
+	RuleBroken = "rule_broken"
+	// RuleOverdue is a rule whose deadlines pass.
+	RuleOverdue = "rule_overdue"
+	// RuleUnchecked is a rule that could not be checked.
+	RuleUnchecked = "rule_unchecked"
+	// Withdrawn is a Timeout or RuleOverdue whose steps turn out to have been in time. It is selected with these kinds.
+	Withdrawn = "withdrawn"
 )
 
-// Kinds returns all kinds of topics.
-func Kinds() []string { return []string{Deviation, NewStep, Timeout, Lost} }
+// Kinds returns the kinds of topics that can be selected.
+func Kinds() []string {
+	return []string{Deviation, NewStep, Timeout, Lost, RuleBroken, RuleOverdue, RuleUnchecked}
+}
 
 // Reports are the kinds of reports that a Digest counts.
 var Reports = []typesv1.ReportKind{
 	typesv1.ReportKind_REPORT_KIND_DEVIATION, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION,
 	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_LOST_STEP,
+	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN, typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE, typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED,
+	typesv1.ReportKind_REPORT_KIND_WITHDRAWN,
 }
 
 const (
@@ -60,6 +72,8 @@ type Rules struct {
 	Every time.Duration
 	// Kinds, Namespaces and Specs select topics; empty means all.
 	Kinds, Namespaces, Specs []string
+	// Resolves is set for a receiver whose alerts end when their findings are withdrawn. It gets no topics of the kind Withdrawn.
+	Resolves bool
 }
 
 func (r *Rules) want(kind string, report *spexv1.Report) bool {
@@ -108,10 +122,10 @@ func (r *recent) has(s step) bool {
 }
 
 // key identifies a topic.
-type key struct{ kind, namespace, spec, from, action, to string }
+type key struct{ kind, namespace, spec, from, action, to, rule string }
 
 func keyOf(t *statev1.Topic) key {
-	return key{t.GetKind(), t.GetNamespace(), t.GetSpec(), t.GetTransition().GetFrom(), t.GetTransition().GetAction(), t.GetTransition().GetTo()}
+	return key{t.GetKind(), t.GetNamespace(), t.GetSpec(), t.GetTransition().GetFrom(), t.GetTransition().GetAction(), t.GetTransition().GetTo(), t.GetRule()}
 }
 
 // New continues from a state that an earlier digest has returned, and begins anew with nil. It owns the state from
@@ -143,7 +157,16 @@ func (d *Digest) Take(r *spexv1.Report, now time.Time) bool {
 	if kind == "" || !d.rules.want(kind, r) || now.Sub(at) > KeepFor {
 		return false
 	}
-	t := d.topic(kind, r)
+	own := topicOf(kind, r)
+	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
+		withdraw(d.topics[keyOf(own)], r)
+		if d.rules.Resolves {
+			return true
+		}
+		own.Kind = Withdrawn
+	}
+	t := d.topic(own)
+	d.noteDeadline(t, r, now)
 	seen := t.GetSeen()
 	judge(t, r)
 	// Only steps that deviate have several reports. Lost steps have no seq of their own.
@@ -168,9 +191,11 @@ func (d *Digest) Take(r *spexv1.Report, now time.Time) bool {
 	return true
 }
 
-// kindOf returns the kind of topic that a report counts for, or "".
+// kindOf returns the kind of topic that a report counts for, or "". For a withdrawal it is that of its finding.
 func kindOf(r *spexv1.Report) string {
 	switch {
+	case r.GetFinding() != nil:
+		return findingKinds[r.GetFinding().GetKind()]
 	case r.GetKind() == typesv1.ReportKind_REPORT_KIND_TIMEOUT:
 		return Timeout
 	case r.GetKind() == typesv1.ReportKind_REPORT_KIND_LOST_STEP:
@@ -197,7 +222,7 @@ func judge(t *statev1.Topic, r *spexv1.Report) {
 		}
 		t.Seen.Conformance = r.GetConformance()
 	}
-	if t.GetTransition() != nil && r.GetExplanation() != "" && (worse > 0 || worse == 0 && !r.GetOrigin().GetDeviates()) {
+	if t.GetTransition() != nil && r.GetFinding() == nil && r.GetExplanation() != "" && (worse > 0 || worse == 0 && !r.GetOrigin().GetDeviates()) {
 		t.Explanation = cut(r.GetExplanation())
 	}
 }
@@ -207,7 +232,7 @@ func judge(t *statev1.Topic, r *spexv1.Report) {
 func date(t *statev1.Topic, r *spexv1.Report) {
 	seen, stored := t.GetSeen(), r.GetTime().AsTime().UnixNano()
 	happened := stored
-	if r.GetEventTime() != nil {
+	if r.GetEventTime() != nil && r.GetFinding().GetDeadline() == nil { // else it is the time of the step that opened the deadline
 		happened = r.GetEventTime().AsTime().UnixNano()
 	}
 	first, last := cmp.Or(seen.FirstEventTime, t.FirstTime, happened), cmp.Or(seen.LastEventTime, seen.LastTime, happened)
@@ -216,6 +241,9 @@ func date(t *statev1.Topic, r *spexv1.Report) {
 	}
 	if happened >= last {
 		seen.LastInstance, seen.SpecVersion = r.GetInstance(), r.GetSpecVersion()
+		if t.GetRule() != "" || t.GetTransition() != nil {
+			seen.Finding = cutMiddle(r.GetFinding().GetExplanation())
+		}
 	}
 	t.FirstTime, seen.LastTime = cmp.Or(t.FirstTime, stored), max(seen.LastTime, stored)
 }
@@ -238,14 +266,22 @@ func hash(namespace, instance string) uint32 {
 	return h.Sum32()
 }
 
-// topic returns the topic of a report. If there are too many topics, it is one that the report shares with others.
-func (d *Digest) topic(kind string, r *spexv1.Report) *statev1.Topic {
+// topicOf returns an empty topic for a report.
+func topicOf(kind string, r *spexv1.Report) *statev1.Topic {
 	own := &statev1.Topic{Kind: kind, Namespace: r.GetNamespace(), Spec: r.GetSpec(), Transition: r.GetTransition(), Seen: &statev1.Seen{}}
 	if kind == Timeout {
 		own.Transition = &typesv1.Transition{To: r.GetState()}
+	} else if r.GetFinding() != nil {
+		own.Transition, own.Rule = nil, r.GetFinding().GetRule()
 	} else if r.GetOrigin().GetDeviates() {
 		own.Transition = r.GetOrigin().GetTransition()
 	}
+	return own
+}
+
+// topic returns the topic with the key of own. If there are too many topics, it is one that is shared with others.
+func (d *Digest) topic(own *statev1.Topic) *statev1.Topic {
+	kind := own.GetKind()
 	if t := d.topics[keyOf(own)]; t != nil {
 		return t
 	}
@@ -263,7 +299,7 @@ func (d *Digest) topic(kind string, r *spexv1.Report) *statev1.Topic {
 	size := proto.Size(d.state)
 	full := len(d.topics) >= maxTopics || size > maxBytes
 	if full || ofSpec >= maxOfSpec || ofSpec > 0 && (len(d.topics) >= crowdedTopics || size > crowdedBytes) {
-		own.Transition = nil
+		own.Transition, own.Rule = nil, ""
 		if full && shared == nil || own.GetSpec() == "" {
 			own.Namespace, own.Spec = "", ""
 		}
@@ -282,7 +318,7 @@ func (d *Digest) Compose(now time.Time) (composed bool) {
 	every := int64(d.rules.Every)
 	at := now.UnixNano()
 	d.Forget(func(t *statev1.Topic) bool {
-		return t.GetMessage() == nil && t.GetSeen().GetCount() == t.GetToldCount() && at-t.GetSeen().GetLastTime() >= every
+		return told(t) && at >= d.keptUntil(t)
 	})
 	for _, t := range d.state.GetTopics() {
 		t.ToldAt = min(t.GetToldAt(), at) // the clock may have been ahead then
@@ -295,6 +331,11 @@ func (d *Digest) Compose(now time.Time) (composed bool) {
 		composed = true
 	}
 	return composed
+}
+
+// told reports whether the receiver knows all that a topic has counted.
+func told(t *statev1.Topic) bool {
+	return t.GetMessage() == nil && t.GetSeen().GetCount() == t.GetToldCount()
 }
 
 // Forget removes the topics that are over, with their messages. It reports whether there were any.
@@ -317,7 +358,7 @@ func (d *Digest) Next() time.Time {
 		if t.GetMessage() != nil {
 			continue
 		}
-		due := t.GetSeen().GetLastTime() + int64(d.rules.Every)
+		due := d.keptUntil(t)
 		if t.GetSeen().GetCount() > t.GetToldCount() {
 			due = t.GetToldAt() + int64(d.rules.Every)
 		}

@@ -92,6 +92,9 @@ type Alert struct {
 // AlertAbout returns the alert of a topic that has had a message, with the newest numbers.
 func (s *Sender) AlertAbout(t *statev1.Topic) Alert {
 	m := s.about(t, &statev1.NotifyMessage{Time: max(t.GetToldAt(), t.GetSeen().GetLastTime()), Seen: t.GetSeen()})
+	if m.allWithdrawn() {
+		return Alert{Message: m, Ends: m.stored}
+	}
 	return Alert{Message: m, Ends: m.Time.Add(2 * s.Every)}
 }
 
@@ -117,7 +120,10 @@ type alert struct {
 	GeneratorURL string            `json:"generatorURL,omitempty"`
 }
 
-var alertNames = map[string]string{digest.Deviation: "SpexDeviation", digest.NewStep: "SpexNewStep", digest.Timeout: "SpexTimeout", digest.Lost: "SpexLostStep", Test: "SpexTest"}
+var alertNames = map[string]string{
+	digest.Deviation: "SpexDeviation", digest.NewStep: "SpexNewStep", digest.Timeout: "SpexTimeout", digest.Lost: "SpexLostStep", Test: "SpexTest",
+	digest.RuleBroken: "SpexRuleBroken", digest.RuleOverdue: "SpexRuleOverdue", digest.RuleUnchecked: "SpexRuleUnchecked",
+}
 
 // alert returns an alert whose labels are the same for all messages about a topic. While the topic goes on, there is
 // another message before the alert ends.
@@ -127,7 +133,7 @@ func (s *Sender) alert(m *Message, now time.Time) alert {
 		Annotations: map[string]string{"summary": m.Title, "description": m.Text, "command": m.Command},
 		StartsAt:    m.Time.UTC(), EndsAt: now.Add(2 * s.Every).UTC(), GeneratorURL: m.Link,
 	}
-	for name, value := range map[string]string{"namespace": m.Namespace, "specification": m.Spec, "state": m.State} {
+	for name, value := range map[string]string{"namespace": m.Namespace, "specification": m.Spec, "state": m.State, "rule": m.Rule} {
 		if value != "" {
 			a.Labels[name] = value
 		}
@@ -142,6 +148,12 @@ func (s *Sender) alert(m *Message, now time.Time) alert {
 	}
 	if m.Since != nil {
 		a.StartsAt = cmp.Or(m.stored, *m.Since) // an event time may be later than EndsAt, which Alertmanager refuses
+	}
+	if m.allWithdrawn() {
+		a.EndsAt = a.StartsAt
+	}
+	if m.Kind == digest.RuleUnchecked {
+		a.Labels["severity"] = "info"
 	}
 	if m.Kind == Test {
 		a.Labels["severity"], a.EndsAt = "none", now.Add(5*time.Minute).UTC()

@@ -1,4 +1,4 @@
-// Package format writes messages about deviations and timeouts for people and programs.
+// Package format writes messages about deviations, rules and timeouts for people and programs.
 package format
 
 import (
@@ -43,15 +43,19 @@ type Message struct {
 	// if the message is about several steps or states.
 	Transition *Transition `json:"transition,omitempty"`
 	State      string      `json:"state,omitempty"`
+	// Rule is set instead of them if the message is about one rule.
+	Rule string `json:"rule,omitempty"`
 	// Conformance is the worst of the steps: "forbidden", "unclear" or "new". Timeouts and lost steps have none.
 	Conformance string `json:"conformance,omitempty"`
-	// Explanation says why a step deviates, or why it is lost.
+	// Explanation says why a step deviates, why it is lost, or what a rule found for Instance, with the values.
 	Explanation string `json:"explanation,omitempty"`
 	// Count is how often it happened since Since, and NewCount how often since the last message.
 	Count    uint64 `json:"count"`
 	NewCount uint64 `json:"new_count"`
 	// Consequences is how many of Count are later forbidden steps whose origin is Transition.
 	Consequences uint64 `json:"consequences,omitempty"`
+	// Withdrawn is how many of Count turned out to have been in time.
+	Withdrawn uint64 `json:"withdrawn,omitempty"`
 	// Instances is how many instances there were, up to a limit; MoreInstances is set beyond it.
 	Instances     uint32 `json:"instances"`
 	MoreInstances bool   `json:"more_instances,omitempty"`
@@ -107,8 +111,9 @@ func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 		Count: seen.GetCount(), NewCount: seen.GetCount() - m.GetToldBefore(), Instances: min(seen.GetInstances(), digest.MaxInstances),
 		MoreInstances: seen.GetInstances() > digest.MaxInstances, Instance: seen.GetLastInstance(), Since: &since, Last: &last,
 		Conformance: seen.GetConformance(), Consequences: seen.GetConsequences(), stored: time.Unix(0, t.GetFirstTime()).UTC(),
+		Rule: t.GetRule(), Explanation: seen.GetFinding(), Withdrawn: seen.GetWithdrawn(),
 	}
-	if tr := t.GetTransition(); tr != nil && t.GetKind() == digest.Timeout {
+	if tr := t.GetTransition(); tr != nil && (t.GetKind() == digest.Timeout || t.GetKind() == digest.Withdrawn) {
 		out.State = tr.GetTo()
 	} else if tr != nil {
 		out.Transition, out.Explanation = &Transition{tr.GetFrom(), tr.GetAction(), tr.GetTo()}, t.GetExplanation()
@@ -123,6 +128,9 @@ func title(m *Message, show func(string) string) string {
 	spec := show(m.Spec)
 	if m.Namespace != "" && m.Namespace != "default" {
 		spec = show(m.Namespace) + "/" + spec
+	}
+	if words, ok := findingTitles[m.Kind]; ok {
+		return words.title(m, spec, show)
 	}
 	switch {
 	case m.Kind == digest.Lost && m.Spec == "" && m.Transition == nil:
@@ -176,6 +184,9 @@ func text(m *Message, show func(string) string) string {
 	} else if m.Consequences > 1 {
 		fmt.Fprintf(&b, " This includes %d later steps that are forbidden as a consequence.", m.Consequences)
 	}
+	if m.Withdrawn > 0 {
+		fmt.Fprintf(&b, " Withdrawn, since the step had happened in time: %d.", m.Withdrawn)
+	}
 	if m.Explanation != "" {
 		b.WriteString(" " + show(m.Explanation))
 	}
@@ -201,6 +212,10 @@ func (s *Sender) link(m *Message) string {
 	case m.Kind == digest.Lost && m.Namespace != "":
 		path = []string{"instances", m.Instance}
 	case m.Spec == "":
+	case m.Rule != "":
+		path = []string{"specifications", m.Spec, "rule"}
+		set("version", strconv.FormatUint(m.Version, 10))
+		set("name", m.Rule)
 	case m.Transition != nil:
 		path = []string{"specifications", m.Spec, "deviation"}
 		set("version", strconv.FormatUint(m.Version, 10))
@@ -226,7 +241,7 @@ func (s *Sender) link(m *Message) string {
 func command(m *Message) string {
 	line := "spex deviations"
 	switch {
-	case m.Kind == digest.Timeout, m.Kind == digest.Lost:
+	case m.Kind == digest.Timeout, m.Kind == digest.Lost, m.Kind == digest.Withdrawn:
 		line = "spex instance get " + word(m.Instance)
 	case m.Spec != "":
 		line += " --spec " + word(m.Spec)

@@ -88,10 +88,10 @@ func (x *NotifyState) GetTopics() []*Topic {
 }
 
 // Topic is something that repeats, and that a message tells about: a transition that
-// deviates, or a state in which instances stay for too long.
+// deviates, a rule, or a state in which instances stay for too long.
 type Topic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// deviation, new or timeout.
+	// One of the kinds of package digest.
 	Kind      string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Namespace string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Spec      string `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -108,7 +108,11 @@ type Topic struct {
 	ToldAt    int64  `protobuf:"varint,9,opt,name=told_at,json=toldAt,proto3" json:"told_at,omitempty"`
 	ToldCount uint64 `protobuf:"varint,10,opt,name=told_count,json=toldCount,proto3" json:"told_count,omitempty"`
 	// The message that was not delivered yet.
-	Message       *NotifyMessage `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`
+	Message *NotifyMessage `protobuf:"bytes,11,opt,name=message,proto3" json:"message,omitempty"`
+	// Set instead of transition for a topic about a rule.
+	Rule string `protobuf:"bytes,500,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The earliest deadline that the topic has counted; 0 if none.
+	FirstDeadline int64 `protobuf:"varint,501,opt,name=first_deadline,json=firstDeadline,proto3" json:"first_deadline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -220,6 +224,20 @@ func (x *Topic) GetMessage() *NotifyMessage {
 	return nil
 }
 
+func (x *Topic) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Topic) GetFirstDeadline() int64 {
+	if x != nil {
+		return x.FirstDeadline
+	}
+	return 0
+}
+
 // Seen is what happened on a topic.
 type Seen struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -235,8 +253,12 @@ type Seen struct {
 	// When the earliest and the latest step happened: its event time, or else the time of its report.
 	FirstEventTime int64 `protobuf:"varint,232,opt,name=first_event_time,json=firstEventTime,proto3" json:"first_event_time,omitempty"`
 	LastEventTime  int64 `protobuf:"varint,233,opt,name=last_event_time,json=lastEventTime,proto3" json:"last_event_time,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The explanation of the finding about last_instance. It quotes the data of steps.
+	Finding string `protobuf:"bytes,500,opt,name=finding,proto3" json:"finding,omitempty"`
+	// How many of the counted findings were withdrawn.
+	Withdrawn     uint64 `protobuf:"varint,501,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Seen) Reset() {
@@ -332,6 +354,20 @@ func (x *Seen) GetLastEventTime() int64 {
 	return 0
 }
 
+func (x *Seen) GetFinding() string {
+	if x != nil {
+		return x.Finding
+	}
+	return ""
+}
+
+func (x *Seen) GetWithdrawn() uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
 // NotifyMessage is a message about a topic. It stays the same while it is delivered, even
 // if more happens on the topic.
 type NotifyMessage struct {
@@ -411,7 +447,7 @@ const file_spex_state_v1_notify_proto_rawDesc = "" +
 	"\vNotifyState\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\tR\x06cursor\x12!\n" +
 	"\flast_message\x18\x02 \x01(\x04R\vlastMessage\x12,\n" +
-	"\x06topics\x18\x03 \x03(\v2\x14.spex.state.v1.TopicR\x06topics\"\x80\x03\n" +
+	"\x06topics\x18\x03 \x03(\v2\x14.spex.state.v1.TopicR\x06topics\"\xbd\x03\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -428,7 +464,9 @@ const file_spex_state_v1_notify_proto_rawDesc = "" +
 	"\n" +
 	"told_count\x18\n" +
 	" \x01(\x04R\ttoldCount\x126\n" +
-	"\amessage\x18\v \x01(\v2\x1c.spex.state.v1.NotifyMessageR\amessage\"\xbb\x02\n" +
+	"\amessage\x18\v \x01(\v2\x1c.spex.state.v1.NotifyMessageR\amessage\x12\x13\n" +
+	"\x04rule\x18\xf4\x03 \x01(\tR\x04rule\x12&\n" +
+	"\x0efirst_deadline\x18\xf5\x03 \x01(\x03R\rfirstDeadline\"\xf5\x02\n" +
 	"\x04Seen\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x1b\n" +
@@ -438,7 +476,9 @@ const file_spex_state_v1_notify_proto_rawDesc = "" +
 	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12#\n" +
 	"\fconsequences\x18\xe7\x01 \x01(\x04R\fconsequences\x12)\n" +
 	"\x10first_event_time\x18\xe8\x01 \x01(\x03R\x0efirstEventTime\x12'\n" +
-	"\x0flast_event_time\x18\xe9\x01 \x01(\x03R\rlastEventTime\"\x85\x01\n" +
+	"\x0flast_event_time\x18\xe9\x01 \x01(\x03R\rlastEventTime\x12\x19\n" +
+	"\afinding\x18\xf4\x03 \x01(\tR\afinding\x12\x1d\n" +
+	"\twithdrawn\x18\xf5\x03 \x01(\x04R\twithdrawn\"\x85\x01\n" +
 	"\rNotifyMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12'\n" +

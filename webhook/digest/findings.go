@@ -1,0 +1,65 @@
+package digest
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+var findingKinds = map[typesv1.ReportKind]string{
+	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN:    RuleBroken,
+	typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE:   RuleOverdue,
+	typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED: RuleUnchecked,
+	typesv1.ReportKind_REPORT_KIND_TIMEOUT:        Timeout,
+}
+
+// keptUntil returns when a topic without news is forgotten. One about deadlines stays as long as its alert, which a
+// withdrawal may still end.
+func (d *Digest) keptUntil(t *statev1.Topic) int64 {
+	last, every := t.GetSeen().GetLastTime(), int64(d.rules.Every)
+	if d.rules.Resolves && t.GetFirstDeadline() != 0 {
+		return max(last, t.GetToldAt()) + 2*every
+	}
+	return last + every
+}
+
+// noteDeadline prepares a topic for a report about a passed deadline. A topic that was only kept for withdrawals begins anew.
+func (d *Digest) noteDeadline(t *statev1.Topic, r *spexv1.Report, now time.Time) {
+	if r.GetDeadline() == nil || t.GetKind() != Timeout && t.GetKind() != RuleOverdue {
+		return
+	}
+	if told(t) && now.UnixNano()-t.GetSeen().GetLastTime() >= int64(d.rules.Every) {
+		*t = statev1.Topic{Kind: t.Kind, Namespace: t.Namespace, Spec: t.Spec, Transition: t.Transition, Rule: t.Rule, Seen: &statev1.Seen{}}
+	}
+	due := r.GetDeadline().AsTime().UnixNano()
+	t.FirstDeadline = min(cmp.Or(t.FirstDeadline, due), due)
+}
+
+// withdraw notes a withdrawal at the topic of its finding, which may be nil. A finding from before the topic began must not
+// cancel one that stands.
+func withdraw(t *statev1.Topic, r *spexv1.Report) {
+	if t.GetFirstDeadline() == 0 || r.GetDeadline().AsTime().UnixNano() < t.FirstDeadline {
+		return
+	}
+	if len(t.Instances) <= MaxInstances && !slices.Contains(t.Instances, hash(r.GetNamespace(), r.GetInstance())) {
+		return
+	}
+	t.Seen.Withdrawn = min(t.Seen.Withdrawn+1, t.Seen.Count)
+	if t.Seen.LastInstance == r.GetInstance() {
+		t.Seen.Finding = ""
+	}
+}
+
+// cutMiddle bounds the length of the explanation of a finding, which has the values at its end.
+func cutMiddle(text string) string {
+	const head = maxExplanation / 4
+	if len(text) <= maxExplanation {
+		return text
+	}
+	return strings.ToValidUTF8(text[:head]+"…"+text[len(text)-maxExplanation+head:], "")
+}
