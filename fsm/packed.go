@@ -62,6 +62,7 @@ const (
 	packedTrail
 	packedLost
 	packedRules
+	packedOverdue
 )
 
 // Flags of a packed request, beside its kind.
@@ -90,7 +91,7 @@ func (p *packer) pack(r *record) (packed string, ok bool) {
 		first = r.window.At(0)
 	}
 	if in != nil {
-		flags |= packedLive | byte(flagIf(in.trail != nil, packedTrail)|flagIf(in.rules != nil, packedRules))
+		flags |= packedLive | byte(flagIf(in.trail != nil, packedTrail)|flagIf(in.rules != nil, packedRules)|flagIf(in.overdue(), packedOverdue))
 		if in.offModel {
 			flags |= packedOffModel
 		}
@@ -254,6 +255,7 @@ func (p *packer) unpack(key Key, packed string) *record {
 // summary has what a search for instances looks at.
 type summary struct {
 	live, offModel       bool
+	overdue              bool
 	spec                 SpecKey
 	state                string
 	createdAt, updatedAt int64
@@ -263,7 +265,7 @@ type summary struct {
 func (p *packer) summarize(packed string) (s summary) {
 	u := unpacker{data: packed}
 	flags := u.take(1)[0]
-	s.live, s.offModel = flags&packedLive != 0, flags&packedOffModel != 0
+	s.live, s.offModel, s.overdue = flags&packedLive != 0, flags&packedOffModel != 0, flags&packedOverdue != 0
 	s.spec = *p.specs.values[u.uvarint()]
 	if s.live {
 		u.uvarint()

@@ -161,7 +161,7 @@ func (rs *records) summary(s *slot) summary {
 	case r.live == nil:
 		return summary{spec: r.spec}
 	default:
-		return summary{live: true, offModel: r.live.offModel, spec: r.spec, state: r.live.state, createdAt: r.live.createdAt, updatedAt: r.live.updatedAt()}
+		return summary{live: true, offModel: r.live.offModel, overdue: r.live.overdue(), spec: r.spec, state: r.live.state, createdAt: r.live.createdAt, updatedAt: r.live.updatedAt()}
 	}
 }
 

@@ -49,15 +49,16 @@ func (s *Shard) takeResult(p *specState, key Key, in *instance, res rules.Result
 	reported := in.rules.GetUnchecked()
 	in.rules = res.State
 	for passed := res.Passed; passed != 0; passed &= passed - 1 {
-		p.ruleCounts[bits.TrailingZeros64(passed)].Passed++
+		i := bits.TrailingZeros64(passed)
+		p.ruleCounts[i].Passed++
+		s.ruleActivityOf(p.key, p.definition.Rules[i].Name).Passed++
 	}
 	for _, f := range res.Findings {
 		i := p.ruleSet.Index(f.Rule)
 		if i >= 0 {
 			rules.Count(p.ruleCounts[i], f, time.Unix(0, s.now))
-		} else if !f.Withdrawn {
-			s.activityOf(p.key).Timeouts++
 		}
+		s.countFinding(p.key, f)
 		if in.keep(f); f.Kind != rules.Unchecked || reported&(1<<i) == 0 {
 			s.reportFinding(p, key, in, f)
 		}
@@ -123,6 +124,7 @@ func (s *Shard) withdrawTimeout(p *specState, key Key, in *instance, req *reques
 		Within: durationpb.New(within), Deadline: timestamppb.New(time.Unix(0, last.time).Add(within)),
 	}
 	in.timedOut = 0
+	s.countFinding(p.key, f)
 	in.keep(f)
 	s.reportFinding(p, key, in, f)
 }

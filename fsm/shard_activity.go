@@ -11,6 +11,8 @@ type Activity struct {
 	// OK, New, Unclear and Forbidden count steps by their final conformance, also initialisations.
 	OK, New, Unclear, Forbidden uint64
 	Timeouts, Held, Lost        uint64
+	// WithdrawnTimeouts counts the timeouts whose next step turned out to be in time.
+	WithdrawnTimeouts uint64
 }
 
 func (a *Activity) step(c string) {
@@ -30,7 +32,9 @@ func (a *Activity) step(c string) {
 type activities struct {
 	of map[tally.Spec]*Activity
 	// discarded takes the counts of entries that other nodes proposed.
-	discarded Activity
+	discarded     Activity
+	rules         map[RuleName]*RuleActivity
+	discardedRule RuleActivity
 }
 
 // activityOf returns where the entry counts for a specification. A key without a name stands for steps without an

@@ -13,6 +13,8 @@ type Candidate struct {
 type Only struct {
 	// OffModel stands for instances that have left their model.
 	OffModel bool
+	// Overdue stands for the instances for which InstanceView.Overdue is true.
+	Overdue bool
 	// Since stands for instances whose last step or, if Created is set, whose initialisation is later. Zero stands for all.
 	Since   time.Time
 	Created bool
@@ -33,6 +35,9 @@ func (s *Shard) Later(namespace, spec, state, after string, created bool, floor 
 func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if only.Overdue && !s.hasDeadlines(namespace, spec) {
+		return nil, "", false
+	}
 	last, more = s.scan(namespace, spec, state, after, limit, only.has, func(v *InstanceView, in *instance) {
 		list = append(list, Candidate{v, s.endingOf(s.spec(in.spec), in.state) >= doubtful})
 	})
@@ -44,5 +49,5 @@ func (o Only) has(in *summary) bool {
 	if o.Created {
 		at = in.createdAt
 	}
-	return (in.offModel || !o.OffModel) && (o.Since.IsZero() || at > o.Since.UnixNano())
+	return (in.offModel || !o.OffModel) && (in.overdue || !o.Overdue) && (o.Since.IsZero() || at > o.Since.UnixNano())
 }

@@ -59,6 +59,11 @@ type Instance struct {
 	TimedOut bool
 	// Lost is the number of held steps that could not be applied.
 	Lost int
+	// BrokenRules, OverdueRules and UncheckedRules name the rules that a step broke, whose deadline the instance missed,
+	// and that could not be checked.
+	BrokenRules, OverdueRules, UncheckedRules []string
+	// Overdue is set while a step has not come whose deadline has passed, by a rule or by a timeout.
+	Overdue bool
 }
 
 // variable is a name that expressions can use.
@@ -84,12 +89,18 @@ var variables = []variable{
 	{"age", cel.DurationType, func(i *Instance) ref.Val { return types.Duration{Duration: i.Age} }},
 	{"conformance", cel.StringType, func(i *Instance) ref.Val { return types.String(i.Conformance) }},
 	{"timed_out", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.TimedOut) }},
+	{"overdue", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.Overdue) }},
+	{"broken_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.BrokenRules) }},
+	{"overdue_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.OverdueRules) }},
+	{"unchecked_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.UncheckedRules) }},
 	{"lost", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Lost) }},
 	{"off_model", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.OffModel) }},
 	{"awaiting", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Awaiting) }},
 	{"held", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Held) }},
 	{"terminal", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.Terminal) }},
 }
+
+func listOf(names []string) ref.Val { return types.NewStringList(types.DefaultTypeAdapter, names) }
 
 // Names lists the names that an expression can use, in the order of the documentation.
 func Names() []string {
@@ -106,6 +117,8 @@ type Expression struct {
 	program cel.Program
 	// offModel is set if no instance can match that never left its model.
 	offModel bool
+	// overdue is set if only overdue instances can match.
+	overdue bool
 }
 
 // environment is created once, since that takes milliseconds. It is immutable.
@@ -160,7 +173,7 @@ func Compile(source string) (*Expression, error) {
 		// as 1/0.
 		return nil, &Error{Line: 1, Column: 1, Problem: err.Error()}
 	}
-	return &Expression{source: source, program: program, offModel: needs(native.Expr(), "off_model")}, nil
+	return &Expression{source: source, program: program, offModel: needs(native.Expr(), "off_model"), overdue: needs(native.Expr(), "overdue")}, nil
 }
 
 // needs reports whether an expression is false wherever a variable is false: it is that variable, or has it as a part

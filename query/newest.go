@@ -30,7 +30,7 @@ func (s *Selection) Newest(m *fsm.Shard, now time.Time, created bool, limit int,
 	// Ids often grow with time. Then each instance would be later than all that were read before it, and Newest would
 	// have to look at every one. So it looks at the last second first, and at longer times while too few match.
 	began := m.Time()
-	if s.Spec != "" || s.State != "" || s.offModel() {
+	if s.Spec != "" || s.State != "" || s.offModel() || s.overdue() {
 		// Mostly few instances are selected so, and each look at a machine costs more than to evaluate them.
 		tries := 0
 		err := s.collect(m, now, &page, &found, span{began: began}, limit, func() bool { tries++; return tries > few || stop() })
@@ -88,7 +88,7 @@ func (s *Selection) collect(m *fsm.Shard, now time.Time, page *Page, found *late
 		}
 		var list []fsm.Candidate
 		var last string
-		list, last, more = m.Search(s.Namespace, s.Spec, s.State, after, fsm.Only{OffModel: s.offModel(), Since: floor, Created: found.created}, chunk)
+		list, last, more = m.Search(s.Namespace, s.Spec, s.State, after, fsm.Only{OffModel: s.offModel(), Overdue: s.overdue(), Since: floor, Created: found.created}, chunk)
 		list, more = s.within(list, last, more)
 		for i, c := range list {
 			if p.covered(found.time(c.InstanceView)) || len(found.list) == limit && !found.before(c.InstanceView, found.list[0]) {

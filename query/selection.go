@@ -67,6 +67,9 @@ func (s *Selection) filters() bool { return s.Where != nil || s.Stuck > 0 || s.S
 // machine finds them without evaluating anything.
 func (s *Selection) offModel() bool { return s.Where != nil && s.Where.offModel }
 
+// overdue is like offModel, for overdue instances.
+func (s *Selection) overdue() bool { return s.Where != nil && s.Where.overdue }
+
 // Examine returns up to limit selected instances of a machine after the given id. It measures
 // ages against now, or against the machine's own time if that is later. It examines a bounded
 // number of instances, and stops when stop returns true, but always examines at least one. A
@@ -113,7 +116,7 @@ func (s *Selection) examine(m *fsm.Shard, now time.Time, after string, limit int
 		if s.filters() {
 			want = chunk
 		}
-		list, last, more := m.Search(s.Namespace, s.Spec, s.State, page.Last, fsm.Only{OffModel: s.offModel()}, want)
+		list, last, more := m.Search(s.Namespace, s.Spec, s.State, page.Last, fsm.Only{OffModel: s.offModel(), Overdue: s.overdue()}, want)
 		list, more = s.within(list, last, more)
 		for _, c := range list {
 			if bytes >= MaxPageBytes || page.Examined > 0 && (len(page.Matched) == limit || page.Examined >= MaxExamined || cost >= MaxPageCost || stop()) {
@@ -189,10 +192,12 @@ func (s *Selection) matches(c fsm.Candidate, now time.Time, page *Page) (ok bool
 	if s.Where == nil {
 		return true, 1, nil
 	}
+	broken, overdue, unchecked := c.Rules()
 	ok, cost, err = s.Where.Match(&Instance{
 		ID: c.Key.ID, Spec: c.Spec.Name, SpecVersion: c.Spec.Version, State: c.State, Seq: c.Seq, Meta: c.Meta,
 		Created: c.CreatedAt, Updated: c.UpdatedAt, Age: age, OffModel: c.OffModel, Awaiting: c.Awaiting, Held: len(c.Held), Terminal: c.Terminal,
 		Conformance: c.Conformance, TimedOut: c.TimedOut, Lost: len(c.Lost),
+		BrokenRules: broken, OverdueRules: overdue, UncheckedRules: unchecked, Overdue: c.Overdue(),
 	})
 	switch {
 	case errors.Is(err, ErrCost):

@@ -1,4 +1,4 @@
-// Package devlog logs the steps that deviate, each kind of step once, and at a limited rate.
+// Package devlog logs the steps that deviate and the findings of rules, each kind once, and at a limited rate.
 package devlog
 
 import (
@@ -43,6 +43,8 @@ type loggedStep struct {
 	transition model.Transition
 	// consequence is set if the key stands for all steps whose origin is the transition.
 	consequence bool
+	// rule and result are set instead of the transition for the findings of a rule.
+	rule, result string
 }
 
 // repetitions counts how often a step was repeated since the last log line about the step.
@@ -94,11 +96,15 @@ func (l *Log) Report(r *statev1.ReportRecord, allowed bool, why string) {
 
 // Take logs the step of each report if its transition is not in the log yet, and otherwise counts it. A step may have two
 // reports, one about the step alone and one about its run: together they count once. Take calls explain only for
-// the reports that it logs.
+// the deviations that it logs.
 func (l *Log) Take(reports []*statev1.ReportRecord, explain func(*statev1.ReportRecord) (conformance, explanation string)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range reports {
+		if r.GetFinding() != nil {
+			l.takeFindingLocked(r)
+			continue
+		}
 		if r.GetAlsoDeviation() {
 			continue
 		}
@@ -132,7 +138,7 @@ func keyOf(r *statev1.ReportRecord) loggedStep {
 	if consequence {
 		t = r.GetOrigin().GetTransition()
 	}
-	return loggedStep{specName{r.GetSpec().GetNamespace(), r.GetSpec().GetName()}, transitionOf(t), consequence}
+	return loggedStep{specName: specName{r.GetSpec().GetNamespace(), r.GetSpec().GetName()}, transition: transitionOf(t), consequence: consequence}
 }
 
 func transitionOf(t *typesv1.Transition) model.Transition {
@@ -180,11 +186,7 @@ func (l *Log) sumUp() {
 	summary.leftOut, l.lines = l.lines.leftOut, newBudget()
 	for key, r := range l.logged {
 		if r.count > 0 && summary.allows(key.specName, r.count) {
-			text := "instances repeated a step that was logged before"
-			if key.consequence {
-				text = "instances took more forbidden steps as consequences of a step"
-			}
-			l.log.Info(text, "namespace", key.namespace, "spec", key.spec, "step", key.transition.String(), "conformance", r.conformance, "times", r.count, "last_instance", r.last.ID)
+			l.logRepetitions(key, r)
 		}
 		r.count = 0
 	}
@@ -194,4 +196,16 @@ func (l *Log) sumUp() {
 	if len(l.logged) > maxLogged-maxLines {
 		clear(l.logged)
 	}
+}
+
+func (l *Log) logRepetitions(key loggedStep, r *repetitions) {
+	if key.rule != "" {
+		l.log.Info("a rule had more findings like one that was logged before", "namespace", key.namespace, "spec", key.spec, "rule", key.rule, "result", key.result, "times", r.count, "last_instance", r.last.ID)
+		return
+	}
+	text := "instances repeated a step that was logged before"
+	if key.consequence {
+		text = "instances took more forbidden steps as consequences of a step"
+	}
+	l.log.Info(text, "namespace", key.namespace, "spec", key.spec, "step", key.transition.String(), "conformance", r.conformance, "times", r.count, "last_instance", r.last.ID)
 }

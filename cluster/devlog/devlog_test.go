@@ -117,3 +117,21 @@ func TestLinesFollowConformance(t *testing.T) {
 	}
 	l.want(t, 2, "consequences", "times=4")
 }
+
+func TestFindingsAreLoggedOnceAndWithoutData(t *testing.T) {
+	var out bytes.Buffer
+	l := New(slog.New(slog.NewTextHandler(&out, nil)))
+	for kind := range findingLines {
+		for _, rule := range []string{"covered", "covered", "covered", ""} {
+			l.Report(&statev1.ReportRecord{Kind: kind, Data: "secret", Finding: &typesv1.Finding{
+				Rule: rule, Key: []string{"secret"}, Values: []string{"secret"}, Text: "secret", Field: "amount", Reason: typesv1.UncheckedReason_UNCHECKED_REASON_MALFORMED,
+			}}, false, "secret")
+		}
+	}
+	l.sumUp()
+	for text, want := range map[string]int{"\n": 8, "rule=covered": 8, "WARN": 2, "times=2": 4, "reason=malformed field=amount": 1, "secret": 0} {
+		if got := strings.Count(out.String(), text); got != want {
+			t.Errorf("%q is there %d times, want %d:\n%s", text, got, want, &out)
+		}
+	}
+}

@@ -2,6 +2,7 @@
 package workflows
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -11,7 +12,7 @@ import (
 	"github.com/spexio/spex/internal/drillspec"
 )
 
-// maxSpecs bounds the specifications with counts of their own: each one is nine time series on each node.
+// maxSpecs bounds the specifications with counts of their own: each one is ten time series on each node.
 const maxSpecs = 500
 
 // Counts is what a node knows about a specification in all its versions.
@@ -22,6 +23,8 @@ type Counts struct {
 	LastStep int64
 	// Unlisted counts the deviating steps that are in no listed deviation, on the shards that the node leads.
 	Unlisted uint64
+	// Rules has the counts by the name of the rule. The empty name stands for the rules beyond the limit.
+	Rules map[string]fsm.RuleActivity
 }
 
 // Reading has the counts by specification. The zero key is always there. It stands for the steps without an instance,
@@ -38,6 +41,7 @@ type Catalog interface {
 // Shard is what a Meter reads of an fsm.Shard.
 type Shard interface {
 	TakeActivity() map[tally.Spec]*fsm.Activity
+	TakeRuleActivity() map[fsm.RuleName]*fsm.RuleActivity
 	LastStep(first fsm.SpecKey, versions []uint64) int64
 	Unlisted(fsm.SpecKey) uint64
 }
@@ -50,10 +54,11 @@ type Replica struct {
 
 // Meter keeps the counts of a node. The zero value is ready, and safe for concurrent use.
 type Meter struct {
-	mu     sync.Mutex // guards totals and beyond
+	mu     sync.Mutex // guards the fields below
 	totals map[tally.Spec]*fsm.Activity
 	// beyond has the specifications beyond the limit.
 	beyond map[tally.Spec]bool
+	rules  ruleTotals
 }
 
 // Keep takes the last counts of a replica that has closed.
@@ -75,14 +80,14 @@ func (m *Meter) Read(catalog Catalog, replicas []Replica) Reading {
 		m.takeLocked(r)
 	}
 	reading := Reading{}
-	others := Counts{Activity: *m.totals[tally.Spec{}]}
+	others := Counts{Activity: *m.totals[tally.Spec{}], Rules: maps.Clone(m.rules[tally.Spec{}])}
 	for _, s := range specs {
 		total := m.totals[s.Spec]
 		if total == nil {
 			others.Unlisted += s.unlisted(replicas)
 			continue
 		}
-		c := Counts{Activity: *total, Unlisted: s.unlisted(replicas)}
+		c := Counts{Activity: *total, Unlisted: s.unlisted(replicas), Rules: maps.Clone(m.rules[s.Spec])}
 		for _, r := range replicas {
 			c.LastStep = max(c.LastStep, r.LastStep(s.key(s.first), s.versions))
 		}
@@ -103,6 +108,7 @@ func (m *Meter) followLocked(specs []*spec) {
 			next[name] = total
 		}
 	}
+	m.rules = m.rules.follow(specs)
 	m.totals, m.beyond = next, map[tally.Spec]bool{}
 	for _, s := range specs[min(len(specs), maxSpecs):] {
 		m.beyond[s.Spec] = true
@@ -125,6 +131,13 @@ func (m *Meter) takeLocked(s Shard) {
 		total.Timeouts += a.Timeouts
 		total.Held += a.Held
 		total.Lost += a.Lost
+		total.WithdrawnTimeouts += a.WithdrawnTimeouts
+	}
+	for name, a := range s.TakeRuleActivity() {
+		if m.beyond[name.Spec] {
+			name = fsm.RuleName{}
+		}
+		m.rules.add(name, a)
 	}
 }
 
@@ -135,6 +148,8 @@ type spec struct {
 	versions []uint64
 	// applied is when the first of these versions was applied.
 	applied time.Time
+	// rules has the names of the rules of these versions, with repetitions.
+	rules []string
 }
 
 func (s *spec) key(version uint64) fsm.SpecKey {
@@ -167,8 +182,11 @@ func specsOf(catalog Catalog) (list []*spec) {
 		if m.Key.Version < s.first {
 			continue
 		}
+		v, _ := catalog.Spec(s.Namespace, s.Name, m.Key.Version)
+		for _, r := range v.Definition.GetRules() {
+			s.rules = append(s.rules, r.GetName())
+		}
 		if s.versions = append(s.versions, m.Key.Version); len(s.versions) == 1 {
-			v, _ := catalog.Spec(s.Namespace, s.Name, m.Key.Version)
 			s.applied = v.AppliedAt
 		}
 	}

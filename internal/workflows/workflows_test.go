@@ -3,12 +3,14 @@ package workflows
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/tally"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // catalog has the second at which each specification was applied, or 0 if it is deleted.
@@ -22,7 +24,8 @@ func (c catalog) Models() (list []fsm.ModelStatus) {
 }
 
 func (c catalog) Spec(_, name string, _ uint64) (fsm.SpecView, bool) {
-	return fsm.SpecView{AppliedAt: time.Unix(c[name], 0)}, c[name] != 0
+	d := &typesv1.Specification{Rules: []*typesv1.Rule{{Name: "x"}, {Name: "y"}, {Name: "z"}}}
+	return fsm.SpecView{Definition: d, AppliedAt: time.Unix(c[name], 0)}, c[name] != 0
 }
 
 func (catalog) FirstVersion(fsm.SpecKey) uint64 { return 1 }
@@ -38,6 +41,14 @@ func (s shard) TakeActivity() map[tally.Spec]*fsm.Activity {
 	return taken
 }
 
+func (s shard) TakeRuleActivity() map[fsm.RuleName]*fsm.RuleActivity {
+	taken := map[fsm.RuleName]*fsm.RuleActivity{}
+	for _, name := range s {
+		taken[fsm.RuleName{Spec: tally.Spec{Name: name}, Rule: "y"}] = &fsm.RuleActivity{Broken: 1}
+	}
+	return taken
+}
+
 func (shard) LastStep(fsm.SpecKey, []uint64) int64 { return 7 }
 func (shard) Unlisted(fsm.SpecKey) uint64          { return 2 }
 
@@ -47,16 +58,18 @@ func TestNewSpecificationsBeyondTheLimitShareCounts(t *testing.T) {
 		c[fmt.Sprint("a", i)] = int64(2 + i)
 	}
 	var m Meter
-	m.Keep(c, shard{"order"})
+	m.Keep(c, shard{"order", "a332"})
 	got := m.Read(c, []Replica{{shard{"order", "gone", "spex-drill", "", fmt.Sprint("a", maxSpecs)}, true}, {shard{}, false}})
 	if len(got) != maxSpecs+1 {
 		t.Errorf("%d counts", len(got))
 	}
 	for name, want := range map[string]Counts{
-		"order": {Activity: fsm.Activity{Forbidden: 2}, LastStep: 7, Unlisted: 2},
-		"":      {Activity: fsm.Activity{Forbidden: 2}, Unlisted: 20},
+		"order": {Activity: fsm.Activity{Forbidden: 2}, LastStep: 7, Unlisted: 2, Rules: map[string]fsm.RuleActivity{"x": {}, "y": {Broken: 2}, "z": {}}},
+		// Its first rule is the last one within maxRules.
+		"a332": {Activity: fsm.Activity{Forbidden: 1}, LastStep: 7, Unlisted: 2, Rules: map[string]fsm.RuleActivity{"x": {}, "": {Broken: 1}}},
+		"":     {Activity: fsm.Activity{Forbidden: 2}, Unlisted: 20, Rules: map[string]fsm.RuleActivity{"": {Broken: 2}}},
 	} {
-		if c := got[tally.Spec{Name: name}]; c != want {
+		if c := got[tally.Spec{Name: name}]; !reflect.DeepEqual(c, want) {
 			t.Errorf("%q has %+v, want %+v", name, c, want)
 		}
 	}

@@ -49,7 +49,8 @@ func leadingNode() Node {
 		},
 		Workflows: func() workflows.Reading {
 			return workflows.Reading{{}: {}, {Namespace: "shop", Name: "order"}: {
-				Activity: fsm.Activity{OK: 1, New: 2, Unclear: 3, Forbidden: 4, Timeouts: 5, Held: 6, Lost: 7}, Unlisted: 8, LastStep: 9e9,
+				Activity: fsm.Activity{OK: 1, New: 2, Unclear: 3, Forbidden: 4, Timeouts: 5, Held: 6, Lost: 7, WithdrawnTimeouts: 2}, Unlisted: 8, LastStep: 9e9,
+				Rules: map[string]fsm.RuleActivity{"r": {Passed: 1, Broken: 2, Overdue: 3, Withdrawn: 4, Unchecked: 5}, "": {}},
 			}}
 		},
 		Certificates: func() map[string]time.Time { return map[string]time.Time{"nodes": time.Unix(1800000000, 0)} },
@@ -132,6 +133,12 @@ func TestWorkflowMetrics(t *testing.T) {
 	got := strings.ReplaceAll(w.Body.String(), `namespace="shop",specification="order"`, "…")
 	for _, want := range []string{
 		`steps_total{conformance="ok",…} 1`, `steps_total{conformance="new",…} 2`, `steps_total{conformance="unclear",…} 3`, `steps_total{conformance="forbidden",…} 4`,
+		`rule_results_total{namespace="shop",result="passed",rule="r",specification="order"} 1`,
+		`rule_results_total{namespace="shop",result="broken",rule="r",specification="order"} 2`,
+		`rule_results_total{namespace="shop",result="overdue",rule="r",specification="order"} 3`,
+		`rule_results_total{namespace="shop",result="withdrawn",rule="r",specification="order"} 4`,
+		`rule_results_total{namespace="shop",result="unchecked",rule="r",specification="order"} 5`,
+		`rule_results_total{namespace="shop",result="broken",rule="(other)",specification="order"} 0`, `timeouts_withdrawn_total{…} 2`,
 		`timeouts_total{…} 5`, `steps_held_total{…} 6`, `steps_lost_total{…} 7`, `deviation_overflow_steps{…} 8`, `last_step_timestamp_seconds{…} 9`,
 		`steps_lost_total{namespace="",specification="(other)"} 0`,
 	} {

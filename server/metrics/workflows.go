@@ -14,6 +14,8 @@ const otherSpecs = "(other)"
 var (
 	steps     = describe("steps_total", "Steps by their final conformance. The node that leads the shard counts them: add up all nodes.", "namespace", "specification", "conformance")
 	timeouts  = describe("timeouts_total", "Times that the next step of an instance did not come in time.", "namespace", "specification")
+	withdrawn = describe("timeouts_withdrawn_total", "Timeouts whose next step arrived late, but had happened in time.", "namespace", "specification")
+	results   = describe("rule_results_total", "Results of rules: passed, broken, overdue, unchecked, and withdrawn for overdue steps that had happened in time.", "namespace", "specification", "rule", "result")
 	heldSteps = describe("steps_held_total", "Steps that had to wait for their causes.", "namespace", "specification")
 	lostSteps = describe("steps_lost_total", "Held steps that could not be applied.", "namespace", "specification")
 	lastStep  = describe("last_step_timestamp_seconds", "When a replica on this node stored the newest step: take the maximum of all nodes.", "namespace", "specification")
@@ -33,9 +35,18 @@ func (c collector) workflows(out chan<- prometheus.Metric) {
 		emit(steps, prometheus.CounterValue, n.Unclear, conformance.Unclear)
 		emit(steps, prometheus.CounterValue, n.Forbidden, conformance.Forbidden)
 		emit(timeouts, prometheus.CounterValue, n.Timeouts)
+		emit(withdrawn, prometheus.CounterValue, n.WithdrawnTimeouts)
 		emit(heldSteps, prometheus.CounterValue, n.Held)
 		emit(lostSteps, prometheus.CounterValue, n.Lost)
 		emit(unlisted, prometheus.GaugeValue, n.Unlisted)
+		for rule, r := range n.Rules {
+			rule = cmp.Or(rule, otherSpecs)
+			emit(results, prometheus.CounterValue, r.Passed, rule, "passed")
+			emit(results, prometheus.CounterValue, r.Broken, rule, "broken")
+			emit(results, prometheus.CounterValue, r.Overdue, rule, "overdue")
+			emit(results, prometheus.CounterValue, r.Withdrawn, rule, "withdrawn")
+			emit(results, prometheus.CounterValue, r.Unchecked, rule, "unchecked")
+		}
 		if n.LastStep > 0 {
 			emit(lastStep, prometheus.GaugeValue, uint64(n.LastStep/1e9))
 		}

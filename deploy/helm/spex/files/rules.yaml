@@ -177,6 +177,30 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Spex: instances of {{ $labels.specification }} keep taking forbidden steps"
+      - alert: SpexRulesBroken
+        expr: |
+          sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="broken"}[1h])) > 0
+            and on (cluster, job, namespace, exported_namespace, specification, rule) spex_rule_results_total
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: the rule {{ $labels.rule }} of {{ $labels.specification }} was broken"
+      - alert: SpexDeadlinesMissed
+        # It waits for late steps that withdraw the findings. increase extrapolates, so equal counts may differ a little.
+        expr: |
+          sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="overdue"}[1h]))
+            - sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="withdrawn"}[1h])) > 0.5
+            and on (cluster, job, namespace, exported_namespace, specification, rule) spex_rule_results_total
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: the rule {{ $labels.rule }} of {{ $labels.specification }} has missed deadlines"
+      - alert: SpexRulesUnchecked
+        expr: |
+          sum by (cluster, job, namespace, exported_namespace, specification, rule) (increase(spex_rule_results_total{result="unchecked"}[1h])) > 0
+            and on (cluster, job, namespace, exported_namespace, specification, rule) spex_rule_results_total
+        labels: {severity: info}
+        annotations:
+          summary: "Spex: the rule {{ $labels.rule }} of {{ $labels.specification }} could not be checked"
       - alert: SpexStepsLost
         expr: |
           sum by (cluster, job, namespace, exported_namespace, specification) (increase(spex_steps_lost_total[1h])) > 0

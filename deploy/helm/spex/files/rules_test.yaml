@@ -148,6 +148,22 @@ tests:
       - {eval_time: 3h20m, alertname: SpexNoBackup, exp_alerts: []}
       - {eval_time: 3h35m, alertname: SpexNoBackup, exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Spex: the cluster has instances, and has never had a complete backup"}}]}
       - {eval_time: 3h45m, alertname: SpexNoBackup, exp_alerts: []}
+  # A rule is broken once. Two deadlines pass, and another leader withdraws one after the other. An unchecked rule is deleted.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_rule_results_total{instance="n1", namespace="shop", specification="order", rule="covered", result="broken"}', values: "0x5 1x70"}
+      - {series: 'spex_rule_results_total{instance="n1", namespace="shop", specification="order", rule="soon", result="overdue"}', values: "0x5 2x70"}
+      - {series: 'spex_rule_results_total{instance="n2", namespace="shop", specification="order", rule="soon", result="withdrawn"}', values: "0x8 1x10 2x56"}
+      - {series: 'spex_rule_results_total{instance="n1", namespace="shop", specification="order", rule="once", result="unchecked"}', values: "0x5 1x10 stale"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SpexRulesBroken, exp_alerts: []}
+      - {eval_time: 7m, alertname: SpexRulesBroken, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order, rule: covered}, exp_annotations: {summary: "Spex: the rule covered of order was broken"}}]}
+      - {eval_time: 70m, alertname: SpexRulesBroken, exp_alerts: []}
+      - {eval_time: 8m, alertname: SpexDeadlinesMissed, exp_alerts: []}
+      - {eval_time: 15m, alertname: SpexDeadlinesMissed, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order, rule: soon}, exp_annotations: {summary: "Spex: the rule soon of order has missed deadlines"}}]}
+      - {eval_time: 22m, alertname: SpexDeadlinesMissed, exp_alerts: []}
+      - {eval_time: 7m, alertname: SpexRulesUnchecked, exp_alerts: [{exp_labels: {severity: info, namespace: shop, specification: order, rule: once}, exp_annotations: {summary: "Spex: the rule once of order could not be checked"}}]}
+      - {eval_time: 20m, alertname: SpexRulesUnchecked, exp_alerts: []}
   # A specification is deleted.
   - interval: 1m
     input_series:

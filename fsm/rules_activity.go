@@ -1,0 +1,66 @@
+package fsm
+
+import (
+	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// maxRuleActivities bounds the counts of a shard whose metrics nobody reads.
+const maxRuleActivities = 10_000
+
+// RuleName names a rule in all versions of its specification.
+type RuleName struct {
+	Spec tally.Spec
+	Rule string
+}
+
+// RuleActivity is like Activity, for a rule. Its fields mean the same as those of typesv1.RuleCounts.
+type RuleActivity struct{ Passed, Broken, Overdue, Withdrawn, Unchecked uint64 }
+
+// ruleActivityOf returns where the entry counts for a rule.
+func (s *Shard) ruleActivityOf(key SpecKey, rule string) *RuleActivity {
+	if s.unread {
+		return &s.activity.discardedRule
+	}
+	name := RuleName{talliedSpec(key), rule}
+	if len(s.activity.rules) >= maxRuleActivities && s.activity.rules[name] == nil {
+		name = RuleName{}
+	}
+	a := s.activity.rules[name]
+	if a == nil {
+		if s.activity.rules == nil {
+			s.activity.rules = map[RuleName]*RuleActivity{}
+		}
+		a = &RuleActivity{}
+		s.activity.rules[name] = a
+	}
+	return a
+}
+
+// countFinding counts a finding for the metrics.
+func (s *Shard) countFinding(key SpecKey, f *typesv1.Finding) {
+	switch {
+	case f.Kind == rules.Timeout && f.Withdrawn:
+		s.activityOf(key).WithdrawnTimeouts++
+	case f.Kind == rules.Timeout:
+		s.activityOf(key).Timeouts++
+	case f.Withdrawn:
+		s.ruleActivityOf(key, f.Rule).Withdrawn++
+	case f.Kind == rules.Overdue:
+		s.ruleActivityOf(key, f.Rule).Overdue++
+	case f.Kind == rules.Broken:
+		s.ruleActivityOf(key, f.Rule).Broken++
+	default:
+		s.ruleActivityOf(key, f.Rule).Unchecked++
+	}
+}
+
+// TakeRuleActivity is like TakeActivity, for rules. The zero key has the rules beyond a limit.
+func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	taken := s.activity.rules
+	s.activity.rules = nil
+	return taken
+}
