@@ -26,10 +26,14 @@ type machine struct {
 	now   time.Time
 }
 
-func newMachine(t rapid.TB) *machine {
+func newMachine(t rapid.TB) *machine { return newMachineWith(t, &typesv1.Specification{}) }
+
+// newMachineWith takes the rules and timeouts of its specification from s.
+func newMachineWith(t rapid.TB, s *typesv1.Specification) *machine {
 	m := &machine{TB: t, Shard: fsm.NewShard(), now: begun}
 	payload, _, err := fsm.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
 		Name: "order", InitialState: "new", Transitions: []*typesv1.Transition{{From: "new", Action: "pay", To: "paid"}, {From: "paid", Action: "ship", To: "done"}},
+		Rules: s.Rules, Timeouts: s.Timeouts, TransitionTimeout: s.TransitionTimeout,
 	}})
 	if err != nil {
 		t.Fatal(err)

@@ -32,7 +32,8 @@ of the cluster.
 
 --where takes a CEL expression over the instance: id, spec, spec_version, state, seq,
 meta, created, updated, age (since the last step), conformance (the worst one of its
-steps), timed_out, lost, off_model, awaiting, held, terminal.
+steps), timed_out, overdue, broken_rules, overdue_rules, unchecked_rules, lost, off_model,
+awaiting, held, terminal.
 --stuck selects instances that took no step for a while although they could: it omits
 those in terminal states.`,
 		Example: `  spex instance list --sort updated --limit 20

@@ -1,12 +1,12 @@
 // Pictures of transition systems. The server computes the places, and this file draws.
 
-import { h, svg, visible } from './dom.js';
+import { h, svg, update, visible } from './dom.js';
 import { api, settings } from './api.js';
 import { number } from './format.js';
 
 const lineHeight = 16, roomForActions = 5; // as in the package api/graph of the server
 
-export const signs = { violates: '✕', unknown: '◇', new: '+' };
+export const signs = { violates: '✕', unknown: '◇', new: '+', withdrawn: '✓' };
 export const actionName = action => ({ __internal__: 'internal step', __initialisation__: 'begins' })[action] || action;
 
 const markOf = mark => ({ GRAPH_MARK_NEVER: 'never', GRAPH_MARK_VIOLATES: 'violates', GRAPH_MARK_UNKNOWN: 'unknown' })[mark] || 'taken';
@@ -22,6 +22,15 @@ function path(points) {
   if (points.length < 8) return '';
   const [cx, cy, x, y] = points.slice(-4), long = Math.hypot(x - cx, y - cy) || 1, dx = tip * (x - cx) / long, dy = tip * (y - cy) / long;
   return `M${points[0]} ${points[1]}C${[...points.slice(2, -4), cx - dx, cy - dy, x - dx, y - dy].join(' ')}`;
+}
+
+// badge draws a text on the upper right corner of a state, as far as the picture has room there.
+function badge(g, { state, text, href }) {
+  const s = g.states.find(one => one.name === state);
+  if (!s) return null;
+  const width = 7.5 * text.length + 14, x = Math.min(s.x + s.width / 2 - 16, g.width - width), y = Math.max(0, s.y - s.height / 2 - 17);
+  return svg('a.badge', { href, 'data-key': state, 'aria-label': `${text} in ${visible(state)}` },
+    svg('rect', { x, y, width, height: 18, rx: 9 }), svg('text', { x: x + width / 2, y: y + 9 }, text));
 }
 
 // drawn makes the elements of an answer of the server. here is the name of a state to point out.
@@ -59,10 +68,12 @@ function drawn(g, here) {
   const tips = ['taken', 'never', 'violates', 'unknown'].map(mark => svg('marker', {
     id: `tip-${mark}`, viewBox: `0 0 ${tip} ${tip}`, refX: 0.5, refY: tip / 2, markerWidth: tip, markerHeight: tip, markerUnits: 'userSpaceOnUse', orient: 'auto',
   }, svg(`path.tip.${mark}`, { d: `M0 0 ${tip} ${tip / 2} 0 ${tip}Z` })));
+  const layer = svg('g');
   const picture = svg('svg', { viewBox: `0 0 ${g.width} ${g.height}`, role: 'img', 'aria-label': `${g.states.length} states and ${g.shown} steps` },
-    svg('defs', null, tips), lines, boxes, labels);
-  // recount shows newer numbers: a map from the id of a step.
-  const recount = now => {
+    svg('defs', null, tips), lines, boxes, labels, layer);
+  // recount shows newer numbers: a map from the id of a step, and the badges.
+  const recount = (now, badges) => {
+    update(layer, svg('g', null, badges.map(b => badge(g, b))));
     for (const [text, key, mark] of counts) if (now.has(key)) text.textContent = countText(now.get(key), mark);
     const weights = widths.map(([, l]) => l.actions.reduce((sum, a) => sum + (now.get(id(g.states[l.from].name, a.action, g.states[l.to].name)) ?? Number(a.count)), 0));
     const top = Math.max(few, ...weights);
@@ -89,7 +100,8 @@ export const keyOf = (spec, fields, moves) => JSON.stringify([settings.namespace
 
 // graph returns a part of the graph of a model in a frame that scrolls and zooms. moves are all steps with their newest
 // counts; the places stay until there are other steps. fields select the part, said gets the answer.
-export function graph(spec, fields, moves, { tall = false, here = '', said = null } = {}) {
+// badges are {state, text, href}.
+export function graph(spec, fields, moves, { tall = false, here = '', said = null, badges = [] } = {}) {
   const box = h('div.canvas', { tabindex: 0, role: 'group', 'aria-label': 'Graph' }, h('p.quiet', 'Drawing…'));
   let scale = 1, picture = null, natural = [1, 1];
   const zoom = to => {
@@ -105,7 +117,8 @@ export function graph(spec, fields, moves, { tall = false, here = '', said = nul
   const frame = h(`div.graph${tall ? '.tall' : ''}`, { 'data-own': key }, box, h('div.zoom', null,
     button('−', 'Smaller', () => zoom(scale / 1.25)), button('Fit', 'Fit the graph into its frame', fit), button('+', 'Larger', () => zoom(scale * 1.25))));
   frame.counts = counts;
-  frame.adopt = next => frame.recount?.(next.counts);
+  frame.badges = badges;
+  frame.adopt = next => frame.recount?.(next.counts, next.badges);
   box.onkeydown = e => {
     const act = { '+': () => zoom(scale * 1.25), '-': () => zoom(scale / 1.25), 0: fit }[e.key];
     if (act) { act(); e.preventDefault(); }
@@ -129,7 +142,7 @@ export function graph(spec, fields, moves, { tall = false, here = '', said = nul
     const done = drawn(g, here);
     ({ picture } = done);
     frame.recount = done.recount;
-    done.recount(counts);
+    done.recount(counts, badges);
     natural = [g.width, g.height];
     box.replaceChildren(picture);
     said?.(g);

@@ -5,10 +5,12 @@ import { api, settings, transition } from './api.js';
 import { clock } from './format.js';
 import { Live } from './live.js';
 import { deviationLink, instanceLink, link, mark, sentence, step, styleOf } from './parts.js';
+import { linkOf, ruleMark, violations, wordOf } from './rules.js';
 import * as overview from './pages/overview.js';
 import * as specifications from './pages/specifications.js';
 import * as specification from './pages/specification.js';
 import * as deviation from './pages/deviation.js';
+import * as rule from './pages/rule.js';
 import * as instances from './pages/instances.js';
 import * as instance from './pages/instance.js';
 import * as cluster from './pages/cluster.js';
@@ -21,7 +23,7 @@ function where() {
   const [path, query] = (location.hash.slice(2) || '').split('?');
   const params = { path: path.split('/').filter(Boolean).map(decodeURIComponent), query: Object.fromEntries(new URLSearchParams(query || '')) };
   const [first, second, third] = params.path;
-  const page = first === 'specifications' ? third === 'deviation' ? deviation : second ? specification : specifications
+  const page = first === 'specifications' ? third === 'deviation' ? deviation : third === 'rule' ? rule : second ? specification : specifications
     : first === 'instances' ? second ? instance : instances : first === 'cluster' ? cluster : overview;
   return { page, params, tab: ['specifications', 'instances', 'cluster'].includes(first) ? first : 'overview' };
 }
@@ -127,7 +129,7 @@ function again(mine) {
 }
 
 const live = new Live(list => {
-  for (const r of list) if (r.conformance && !r.also_deviation && !r.origin?.deviates) notice(r);
+  for (const r of list) if (r.finding ? ['broken', 'overdue'].includes(wordOf(r.finding)) : r.conformance && !r.also_deviation && !r.origin?.deviates) notice(r);
   dirty = true;
 }, state => {
   if (state === 'waiting') dirty = urgent = true; // perhaps the server is lost: ask it
@@ -143,23 +145,35 @@ setInterval(() => {
 }, 500);
 setInterval(() => { if (!document.hidden && live.wanted && Date.now() - loadedAt > pause) dirty = true; }, 1000);
 
+// newDeviation and newViolation return what a notice says about a report, if that is among the first of its kind.
+async function newDeviation(r) {
+  const known = await api.deviations({ spec: r.spec, spec_version: r.spec_version, ...transition('transition', r.transition), limit: 1 }).then(found => found.deviations[0], () => null);
+  if (!known || Number(known.count) > 3 || Date.now() - Date.parse(known.first_time) > 60000) return null;
+  return { href: deviationLink(known), content: [mark(styleOf(known), `New in ${r.spec}: `), step(r.transition)] };
+}
+
+async function newViolation(r) {
+  const known = await api.deviations({ spec: r.spec, spec_version: r.spec_version, rule: r.finding.rule }).then(found => found.rules[0], () => null);
+  if (!known || !violations(known) || violations(known) > 3) return null;
+  return { href: linkOf(known), content: [ruleMark(wordOf(r.finding)), ': rule ', h('b', null, name(r.finding.rule)), ' of ', name(r.spec)] };
+}
+
 const noticed = new Set();
 let closing = 0, noticedAt = 0;
 async function notice(r) {
-  const key = JSON.stringify([r.spec, r.transition]);
+  const key = JSON.stringify([r.spec, r.finding?.rule || r.transition]);
   if (noticed.has(key) || Date.now() - noticedAt < 2000) return; // a flood of new names must not become one of requests
   noticedAt = Date.now();
   if (noticed.size >= 1000) noticed.clear();
   noticed.add(key);
-  const known = await api.deviations({ spec: r.spec, spec_version: r.spec_version, ...transition('transition', r.transition), limit: 1 }).then(found => found.deviations[0], () => null);
-  if (!known || Number(known.count) > 3 || Date.now() - Date.parse(known.first_time) > 60000) return;
-  if (location.hash === deviationLink(known)) return; // the page shows it
+  const news = await (r.finding ? newViolation(r) : newDeviation(r));
+  if (!news || location.hash === news.href) return; // the page shows it
   const box = byId('notice'), close = () => { box.hidden = true; };
   box.hidden = false;
   clearTimeout(closing);
   closing = setTimeout(close, 30000);
-  box.replaceChildren(mark(styleOf(known), `New in ${r.spec}: `), step(r.transition), ' ',
-    h('a', { href: deviationLink(known), onclick: close }, 'Look'), h('button.plain', { type: 'button', 'aria-label': 'Close', onclick: close }, '✕'));
+  box.replaceChildren(...news.content, ' ',
+    h('a', { href: news.href, onclick: close }, 'Look'), h('button.plain', { type: 'button', 'aria-label': 'Close', onclick: close }, '✕'));
 }
 
 const dialog = byId('dialog');

@@ -39,7 +39,7 @@ export const overflowed = list => list.map(o => h('p.violates.overflow', null, n
 export const consequences = ({ consequences: c }, most = Infinity) => [`↳ then ${count(c.count, 'forbidden step')}, such as `, c.examples.slice(0, most).map((t, i) => [i ? '; ' : null, step(t)])];
 
 // mark says with a sign, a word and a colour what is wrong with a step.
-export const mark = (kind, text = words[kind]) => h(`span.mark.${kind}`, { title: meanings[kind] }, h('span', { 'aria-hidden': 'true' }, `${signs[kind] || '…'} `), text);
+export const mark = (kind, text = words[kind], title = meanings[kind]) => h(`span.mark.${kind}`, { title }, h('span', { 'aria-hidden': 'true' }, `${signs[kind] || '…'} `), text);
 
 // step shows a transition. A state with the name of the action is named once.
 export const step = t => h('span.step', null, name(t.from || 'new'), ' → ', h('b', null, name(actionName(t.action))),

@@ -44,10 +44,10 @@ func startDemo(t *testing.T) string {
 	})
 	ready := make(chan struct{})
 	go func() {
-		lines, bugs := bufio.NewScanner(out), 0
+		lines, bugs := bufio.NewScanner(out), []string{"  forbidden", "60 + 60 <= 100 is false", `overdue by rule "ship-or-refund"`}
 		for lines.Scan() {
-			if strings.Contains(lines.Text(), "forbidden") {
-				if bugs++; bugs == 4 { // each bug has happened
+			if len(bugs) > 0 && strings.Contains(lines.Text(), bugs[0]) {
+				if bugs = bugs[1:]; len(bugs) == 0 { // each bug has happened
 					close(ready)
 				}
 			}
@@ -56,7 +56,7 @@ func startDemo(t *testing.T) string {
 	select {
 	case <-ready:
 	case <-time.After(3 * time.Minute):
-		t.Fatal("the demo shows no deviations")
+		t.Fatal("the demo does not show all its bugs")
 	}
 	return "http://127.0.0.1:17380/"
 }
@@ -167,6 +167,8 @@ func TestConsole(t *testing.T) {
 	see(".headline p", `3 forbidden, the last`)
 	see("main table", `then \d+ forbidden steps?, such as in_review`)
 	see(".aside b", "Cluster healthy")
+	see("h1", `2 rules violated`)
+	see(".rules", `60 \+ 60 <= 100 is false`)
 	picture("overview")
 
 	do("specification", chromedp.Click("h2 a"), chromedp.WaitVisible(".canvas svg .count.violates"))
@@ -174,6 +176,11 @@ func TestConsole(t *testing.T) {
 	see(".headline p", `3 deviations to review`) // each page counts the same
 	see("ul.steps", `ship`)
 	picture("specification")
+
+	do("rule", chromedp.Click(`//ul[@class="steps"]//a[contains(., "ship-or-refund")]`), chromedp.WaitVisible(".demand"), chromedp.WaitVisible(".badge"))
+	see(".demand", `After pay, it expects (ship or refund|refund or ship) within 5s`)
+	picture("rule")
+	do("back", chromedp.Click(".crumbs a"), chromedp.WaitVisible("ul.steps"))
 
 	// The mouse alone leads to the reason, an instance, and the decision.
 	do("deviation", chromedp.Click(`//ul[@class="steps"]//a[contains(., "pending") and contains(., "ship")]`), chromedp.WaitVisible(".decision"), chromedp.WaitVisible("aside td a.main"))
@@ -188,6 +195,8 @@ func TestConsole(t *testing.T) {
 
 	do("instance", chromedp.Click("aside td a.main"), chromedp.WaitVisible("ol.run li.violates"))
 	see("ol.run li.violates", `ship`)
+	do("a broken rule", chromedp.Click("nav a[data-page=overview]"), chromedp.Click(`//tr[contains(., "refunds-covered")]//small/a`), chromedp.WaitVisible("li.here .data"))
+	see("li.here", `(?s)amount 60.00.*broken refunds-covered`)
 	picture("instance")
 
 	do("instances", chromedp.Click("nav a[data-page=instances]"), chromedp.WaitVisible("table a.main"), chromedp.Click(`//a[contains(., "Left the model")]`),
@@ -216,7 +225,7 @@ func TestPhone(t *testing.T) {
 	if err := chromedp.Do(ctx, chromedp.EmulateViewport(390, 844, chromedp.EmulateMobile)); err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range []string{"", "#/specifications", "#/specifications/order", "#/instances", "#/cluster"} {
+	for _, page := range []string{"", "#/specifications", "#/specifications/order", "#/specifications/order/rule?name=ship-or-refund", "#/instances", "#/cluster"} {
 		if err := chromedp.Do(ctx, chromedp.Navigate("about:blank"), chromedp.Navigate(address+page), chromedp.WaitVisible("main h1"), chromedp.Sleep(500*time.Millisecond)); err != nil {
 			t.Fatalf("%s: %v", page, err)
 		}

@@ -23,12 +23,16 @@ func TestConformance(t *testing.T) {
 	n.send(t, "namespaces/default/specifications", []byte(`{"name": "order", "model": "specification", "transition_timeout": "1s", "cause_timeout": "1s",
 		"transitions": [{"from": "cart", "action": "pay", "to": "paid"}, {"from": "cart", "action": "pay", "to": "declined"}, {"from": "paid", "action": "ship", "to": "sent"}]}`))
 	n.begin(t, "order", "o-1")
+	n.begin(t, "order", "o-2")
 	const steps = "namespaces/default/instances/o-1/transitions"
 	n.send(t, steps, map[string]any{"action": "pay", "after": []string{"never"}})
 	shows("#/instances/o-1", "Lost step", "Timed out")
 	n.send(t, steps, map[string]any{"action": "pay", "to_state": "payd", "event_time": "2021-06-15T12:00:00Z"})
 	n.step(t, "o-1", "ship", "sent")
-	shows("#/instances/o-1", "forbidden at step 2", "Review step 2", "Timed out")
+	shows("#/instances/o-1", "forbidden at step 2", "Review step 2", "is withdrawn")
+	shows("#/instances/o-2", "Timed out")
+	n.step(t, "o-2", "pay", "declined")
+	shows("#/instances/o-2", "pay → declined", "Timed out")
 	shows("#/instances", "forbidden", "1 lost step")
 	shows("#/", "1 deviation to review", "then 1 forbidden step", "Jun 2021")
 	shows("#/specifications/order/deviation?version=1&from=cart&action=pay&to=payd", "payd → ship → sent")

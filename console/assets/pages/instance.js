@@ -1,10 +1,11 @@
-// The steps of an instance, how long each took, and where it left its model.
+// The steps of an instance with their data, how long each took, and where it left its model or violated a rule.
 
 import { h, name } from '../dom.js';
 import { api } from '../api.js';
 import { ago, clock, count, date, duration, moment } from '../format.js';
 import { actionName, graph } from '../graph.js';
 import { command, deviationLink, facts, headline, instanceLink, link, mark, quoted, specLink, styleOf } from '../parts.js';
+import { ruleLink, ruleMark, styleOfWord, wordOf } from '../rules.js';
 
 export const title = ({ path }) => path[1];
 const page = 300;
@@ -16,40 +17,57 @@ export async function load({ path, query }, signal) {
 
 const timeOf = s => Date.parse(s.event_time || s.time);
 
+const dataOf = s => Object.keys(s.data).length ? h('span.data', null, Object.entries(s.data).map(([k, v]) => h('span', null, name(k), ' ', h('code', null, name(v))))) : null;
+
+const toRule = (spec, version, rule) => h('a', { href: ruleLink(spec, version, rule) }, name(rule));
+
+const finding = (spec, version, f) => h(`div.why.${styleOfWord(wordOf(f))}`, null, ruleMark(wordOf(f)), f.rule ? [' ', toRule(spec, version, f.rule)] : null, ': ', name(f.explanation));
+
+const expectation = (i, e) => h(e.overdue ? 'p.why' : 'p', null, 'Rule ', toRule(i.spec, i.spec_version, e.rule), e.key.length ? [' (', name(e.key.join(', ')), ')'] : null,
+  ` waits for a step after step ${e.seq}, which ${e.overdue ? 'was' : 'is'} due at ${moment(e.deadline)}.`);
+
 function line(spec, version, s, before, longest, here) {
   const kind = styleOf(s), t = timeOf(s), wait = before ? t - timeOf(before) : 0;
+  // The explanation of a step repeats those of its findings. If nothing else is left, there is no deviation to review.
+  const why = s.findings.reduce((text, f) => text.replace(f.explanation, ''), s.explanation).trim(), deviates = kind && (why || !s.findings.length);
   const consequence = s.origin?.deviates;
   const transition = consequence ? s.origin.transition : { from: s.from_state, action: s.action, to: s.state };
   return h(`li${kind ? '.' + kind : ''}${here ? '.here' : ''}`, { id: `step-${s.seq}`, 'data-key': s.seq },
     h('span.seq', null, s.seq), h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
-    h('div', null, h('b', null, name(actionName(s.action))), s.action === s.state ? null : [' → ', name(s.state)],
-      kind ? h(`div.why.${kind}`, null, mark(kind), s.explanation ? [': ', name(s.explanation)] : null,
+    h('div', null, h('b', null, name(actionName(s.action))), s.action === s.state ? null : [' → ', name(s.state)], dataOf(s),
+      deviates ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
         kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
-      s.timed_out ? h('div.why.unknown.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null));
+      s.findings.map(f => finding(spec, version, f)),
+      s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.unknown.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null));
 }
 
 export function view({ instance: i, steps, held, lost, first_kept_seq: first, next_page_token: older }, { path, query }) {
   const odd = steps.find(s => s.conformance === i.conformance);
   const longest = Math.max(1, ...steps.map((s, n) => n ? timeOf(s) - timeOf(steps[n - 1]) : 0));
   const way = [...Map.groupBy(steps, s => JSON.stringify([s.from_state, s.action, s.state])).values()].map(list => ({
-    from: list[0].from_state, action: list[0].action, to: list[0].state, count: list.length, mark: styleOf(list[0]).replace('pending', ''),
+    from: list[0].from_state, action: list[0].action, to: list[0].state, count: list.length, mark: styleOf(list.find(styleOf) || list[0]).replace('pending', ''),
   }));
+  const rules = word => i[`${word}_rules`].length ? [ruleMark(word), ': ', i[`${word}_rules`].map((rule, n) => [n ? ', ' : null, toRule(i.spec, i.spec_version, rule)]), '. '] : null;
+  const badges = i.timed_out || i.expected.some(e => e.overdue) ? [{ state: i.state, text: 'overdue' }] : [];
   const at = seq => h('a', { href: instanceLink(i.id, seq) }, `step ${seq}`);
   return h('div', null,
     h('p.crumbs', null, h('a', { href: link(['instances']) }, 'Instances'), ' / ', i.spec ? h('a', { href: specLink(i.spec, i.spec_version) }, name(i.spec)) : null),
-    headline(styleOf(i), name(i.id), [
-      styleOf(i) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.conformance === 'ok' ? 'Each step of its history is ok. ' : null,
+    headline(i.overdue_rules.length ? 'violates' : styleOf(i), name(i.id), [
+      styleOf(i) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.conformance === 'ok' && !i.overdue_rules.length && !i.unchecked_rules.length ? 'Each step of its history is ok. ' : null,
+      ['broken', 'overdue', 'unchecked'].map(rules),
       'It is in ', h('b', null, name(i.state || 'no state yet')), ', last step ', ago(steps.length ? new Date(timeOf(steps.at(-1))).toISOString() : i.updated_at), '.']),
     !odd && i.run_violation ? h('p.explanation', null, name(i.run_violation.explanation)) : null,
     facts([['Began', moment(steps[0]?.seq === '1' ? timeOf(steps[0]) : i.created_at)], ['Took', duration(steps.length ? timeOf(steps.at(-1)) - timeOf(steps[0]) : 0)], ['Steps', i.seq], i.deadline && ['Next step due', moment(i.deadline)],
       ...Object.entries(i.meta).slice(0, 12).map(([k, v]) => [name(k), name(v)])]),
     held?.length ? h('p', null, `${count(held.length, 'step')} waits for others that have not arrived: `, held.slice(0, 5).map(s => name(s.action)).flatMap((x, n) => n ? [', ', x] : [x])) : null,
+    held.slice(0, 5).map(s => dataOf(s) && h('p', null, 'Held: ', h('b', null, name(s.action)), dataOf(s))),
+    i.expected.map(e => expectation(i, e)),
     lost.map(s => h('p.why.loss', null, h('b', null, 'Lost step'), ` of ${moment(timeOf(s))}: `, name(s.explanation))),
     h('div.split', null, h('div', null,
       Number(first) > 1 ? h('p.quiet', null, `Steps before ${first} are no longer kept.`) : null,
       older ? h('p', null, h('a', { href: link(['instances', path[1]], { ...query, to: 1000 }) }, 'Show older steps')) : null,
       h('ol.run', null, steps.map((s, n) => line(i.spec, i.spec_version, s, steps[n - 1], longest, query.step === s.seq)))),
-    h('aside', null, h('h2', null, 'Its way'), way.length ? graph(i.spec, { instance: i.id, spec_version: i.spec_version }, way, { tall: true, here: i.state }) : null)),
+    h('aside', null, h('h2', null, 'Its way'), way.length ? graph(i.spec, { instance: i.id, spec_version: i.spec_version }, way, { tall: true, here: i.state, badges }) : null)),
     command(`spex instance get ${quoted(i.id)}`));
 }

@@ -4,9 +4,10 @@ import { h, name } from '../dom.js';
 import { api } from '../api.js';
 import { ago, count, list as listed, moment, number } from '../format.js';
 import { change, command, consequences, deviationLink, empty, firstOf, going, headline, instanceLink, lastOf, link, mark, overflowed, specLink, step, styleOf, table, worst } from '../parts.js';
+import { rulesTable, summary, violations, withFindings } from '../rules.js';
 import { health, latest } from './cluster.js';
 
-const limit = 60, perSpec = 5;
+const limit = 60, perSpec = 5, shownRules = 8;
 
 export const title = 'Overview';
 
@@ -46,16 +47,20 @@ export function view(data) {
   const toReview = s => data.truncated ? Number(s.model?.deviations || 0) : bySpec.get(s.name)?.length || 0;
   const last = open.reduce((a, d) => !a || Date.parse(lastOf(d)) > Date.parse(a) ? lastOf(d) : a, '');
   const kinds = Map.groupBy(open, d => d.conformance);
+  const rules = withFindings(data.rules), violated = rules.some(violations), ofRules = summary(rules);
   const missing = data.failures.length;
   return h('div', null,
-    open.length ? headline(worst(open), `${count(all, 'deviation')} to review, ${still ? `${still}${data.truncated ? ' or more' : ''} still going on` : 'none going on'}`,
+    open.length ? headline(violated ? 'violates' : worst(open), `${count(all, 'deviation')} to review, ${still ? `${still}${data.truncated ? ' or more' : ''} still going on` : 'none going on'}${violated ? `; ${ofRules[0]}` : ''}`,
       data.truncated ? `In ${count(data.specs.deviating, 'specification')}. These are the newest that violate one.` : [listed([...kinds].map(([word, some]) => `${some.length} ${word}`)), ', the last one ', ago(last), '.'], aside)
+      : rules.length ? headline(violated ? 'violates' : 'unknown', listed(ofRules), data.overflow.length ? null : 'No deviation to review.', aside)
       : data.overflow.length ? headline('unknown', 'Some deviations are not listed', null, aside) : headline('', 'Nothing deviates', rejected.length ? 'Each deviation is reviewed.' : 'Each step so far is one that its model knows.', aside),
     overflowed(data.overflow),
     missing ? h('p.violates', null, `${count(missing, 'shard')} did not answer: deviations of their instances are missing here.`) : null,
     [...bySpec].map(([spec, list]) => h('section', { 'data-key': spec }, h('h2', null, h('a', { href: specLink(spec) }, name(spec)), data.truncated ? null : h('small', null, count(list.length, 'deviation'))),
       table(columns, list.slice(0, perSpec).map(row)),
       list.length > perSpec ? h('p', null, h('a', { href: specLink(spec) }, `${data.truncated ? 'More' : list.length - perSpec + ' more'} in `, name(spec))) : null)),
+    rules.length ? h('section.rules', { 'data-key': ' rules' }, h('h2', null, 'Rules', h('small', null, listed(ofRules))), rulesTable(rules.slice(0, shownRules)),
+      rules.length > shownRules ? h('details', null, h('summary', null, `${rules.length - shownRules} more`), rulesTable(rules.slice(shownRules))) : null) : null,
     rejected.length ? h('details', { 'data-key': 'rejected' }, h('summary', null, `${count(rejected.length, 'deviation')} reviewed and rejected, ${rejected.filter(going).length} still going on`), table(columns, rejected.map(row))) : null,
     h('div.columns', { 'data-key': 'columns' },
       h('section', null, h('h2', null, 'Specifications'), table([['Name'], ['Model'], ['To review', 'number']], specs.map(s => ({

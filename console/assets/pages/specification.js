@@ -6,6 +6,7 @@ import { count, number } from '../format.js';
 import { graph, keyOf, legend } from '../graph.js';
 import { many, moves } from '../charts.js';
 import { change, command, deviationLink, headline, link, mark, overflowed, quoted, step, styleOf, worst } from '../parts.js';
+import { linkOf, loadOverdue, overdueNote, ruleMark, statusOf, summary, violations } from '../rules.js';
 import { modeOf } from './overview.js';
 
 export const title = ({ path }) => path[1];
@@ -17,10 +18,14 @@ export async function load({ path, query }, signal) {
     api.changes({ subject: path[1], limit: 20 }, signal).catch(() => ({ changes: [] })),
   ]);
   const own = deviations.deviations.filter(d => d.spec_version === model.info.spec_version);
-  return { model, deviations: own, more: deviations.truncated, overflow: deviations.overflow, others: deviations.deviations.length - own.length, changes: changes.changes };
+  const rules = deviations.rules.filter(r => r.spec_version === model.info.spec_version);
+  const overdue = await loadOverdue(path[1], `spec_version == ${model.info.spec_version}`, signal);
+  return { model, rules, overdue, deviations: own, more: deviations.truncated, overflow: deviations.overflow, others: deviations.deviations.length - own.length, changes: changes.changes };
 }
 
 const item = (href, content, n, sign = null) => h('li', { 'data-key': href + content.textContent }, sign, href ? h('a', { href }, content) : content, h('span', null, n));
+
+const ruleItem = r => item(linkOf(r), h('b', null, name(r.rule.name)), `${number(violations(r) || Number(r.counts.unchecked) || r.counts.passed)} ${statusOf(r) || 'passed'}`, ruleMark(statusOf(r), ''));
 
 function listed(heading, items, open, total = items.length) {
   return total === 0 ? null : h('details', { 'data-key': heading, open }, h('summary', null, heading, h('small', null, number(total))), h('ul.steps', null, items.slice(0, 200)),
@@ -33,7 +38,7 @@ const sentence = {
   deviations: g => `The deviations, how instances get there, and what follows most often: ${g.shown} of ${g.total} kinds of steps. Double-click a place to enlarge it.`,
 };
 
-export function view({ model, deviations, more, overflow, others, changes }, { path, query }) {
+export function view({ model, rules, overdue, deviations, more, overflow, others, changes }, { path, query }) {
   const spec = path[1], { info } = model;
   const all = moves(model, deviations);
   const views = all.length > many;
@@ -46,8 +51,8 @@ export function view({ model, deviations, more, overflow, others, changes }, { p
   const taken = new Set(deviations.map(d => JSON.stringify(d.transition))), unseen = (model.coverage?.unseen || []).filter(t => !taken.has(JSON.stringify(t)));
   const grade = info.equivalent ? ', and allows the same as the specification' : '';
   return h('div', null, h('p.crumbs', null, h('a', { href: link(['specifications']) }, 'Specifications')),
-    headline(worst(deviations.filter(d => !d.rejection)), [name(spec), h('small', null, ` version ${info.spec_version}`)],
-      [open ? `${count(more ? info.deviations : open, 'deviation')} to review. ` : 'Nothing to review. ', `Its model is ${modeOf(info)}${grade}. `,
+    headline(rules.some(violations) ? 'violates' : worst(deviations.filter(d => !d.rejection)), [name(spec), h('small', null, ` version ${info.spec_version}`)],
+      [open ? `${count(more ? info.deviations : open, 'deviation')} to review. ` : 'Nothing to review. ', summary(rules).map(words => `${words}. `), `Its model is ${modeOf(info)}${grade}. `,
         `${number((model.coverage?.total ?? 0) - unseen.length)} of ${number(model.coverage?.total ?? 0)} steps of the specification have happened.`]),
     model.failures?.length ? h('p.violates', null, `${count(model.failures.length, 'shard')} did not answer: their steps are missing in these numbers.`) : null,
     overflowed(overflow),
@@ -56,9 +61,10 @@ export function view({ model, deviations, more, overflow, others, changes }, { p
     h('div.split', null,
       h('div', null, views ? h('div.choice', null, choice('main', 'Main routes'), choice('deviations', 'Deviations'), choice('all', 'Everything')) : null,
         mode === 'deviations' && !deviations.length ? h('p.quiet', null, 'Nothing deviates.')
-          : graph(spec, fields, all, { tall: true, said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(), said),
+          : graph(spec, fields, all, { tall: true, badges: overdue.badges, said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(), said, overdueNote(overdue)),
       h('aside', null,
         listed('Deviates', deviations.map(d => item(deviationLink(d), h('span', null, step(d.transition), d.rejection ? h('small', null, ' rejected') : null), number(d.count), mark(styleOf(d), ''))), true, more ? Math.max(info.deviations, deviations.length) : deviations.length),
+        listed('Rules', rules.map(ruleItem), true),
         listed('Never happened', unseen.map(t => item('', step(t), '')), false),
         listed('Happened', all.filter(m => !m.mark).sort((a, b) => b.count - a.count).map(m => item('', step(m), number(m.count))), !deviations.length),
         h('details', { 'data-key': 'changes' }, h('summary', null, 'Who changed what'), changes.length ? h('ul.changes', null, changes.map(c => change(c, false))) : h('p.quiet', null, 'Nothing yet.')),

@@ -1,0 +1,52 @@
+package browser
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+)
+
+// Each kind of finding is on its pages, data stays text, and a withdrawal reaches a page that is open.
+func TestRules(t *testing.T) {
+	ctx, complaints := openBrowser(t)
+	n, do := startCluster(t, 1)[0], actor(t, ctx)
+	do("a phone", chromedp.EmulateViewport(390, 844, chromedp.EmulateMobile))
+	shows := func(page string, texts ...string) {
+		t.Helper()
+		do(page, chromedp.Navigate("about:blank"), chromedp.Navigate(n.console+page))
+		for _, text := range texts {
+			do(text, chromedp.WaitVisible(fmt.Sprintf(`//main[contains(., %q)]`, text)))
+		}
+		for _, wrong := range []string{`!!document.querySelector('main img')`, `/\u202e|Review|undefined|NaN/.test(document.body.textContent)`, `document.documentElement.scrollWidth > 390`} {
+			if is, err := chromedp.Run(ctx, chromedp.Evaluate[bool](wrong)); is || err != nil {
+				t.Errorf("%s: %s, %v", page, wrong, err)
+			}
+		}
+		complaints.check(t)
+	}
+	const markup = "<img src=x onerror=alert(1)>"
+	n.send(t, "namespaces/default/specifications", []byte(`{"name": "order", "model": "specification", "data": {"amount": "number", "note": "text"},
+		"transitions": [{"from": "cart", "action": "pay", "to": "paid"}, {"from": "paid", "action": "ship", "to": "sent"}],
+		"rules": [{"name": "positive", "action": "pay", "require": "data.amount > 0"}, {"name": "plain", "action": "pay", "require": "data.note == 'x'"},
+			{"name": "soon", "description": "`+markup+`", "action": "pay", "per": ["note"], "expect": ["ship"], "within": "1s"}]}`))
+	n.begin(t, "order", "o-1")
+	const steps, rule = "namespaces/default/instances/o-1/transitions", "#/specifications/order/rule?name="
+	data, now := map[string]string{"amount": markup, "note": markup + "\u202e", "long": fmt.Sprintf("%0250d", 1)}, time.Now()
+	n.send(t, steps, map[string]any{"action": "pay", "data": data, "event_time": now})
+	shows("#/", "2 rules violated and 1 rule not always checked", markup)
+	shows("#/instances/o-1", "amount "+markup, "broken plain", "unchecked positive", "overdue soon", "was due at")
+	shows("#/instances?overdue=1&rules=1", "broken: plain", "overdue: soon", "unchecked: positive")
+	shows(rule+"plain", "broken 1 time", markup, "is false")
+	shows(rule+"positive", "Not checked", markup, "Write a number")
+	shows(rule+"soon", markup, "separately for each note", "1 overdue")
+	shows(rule+"other", "No instance has used")
+	shows("#/specifications", "order")
+	do("only rules mark the row", chromedp.WaitVisible("tr.odd"))
+	shows("#/specifications/order", "2 rules violated")
+	do("the badge", chromedp.WaitVisible(`.badge[data-key=paid]`))
+	n.send(t, steps, map[string]any{"action": "ship", "data": data, "event_time": now})
+	do("the withdrawal", chromedp.WaitVisible(`//main[contains(., "1 rule violated") and not(contains(., "overdue"))]`))
+	shows("#/instances/o-1", "withdrawn soon")
+}
