@@ -127,7 +127,7 @@ func (c *Client) AsyncStats() AsyncStats { return c.async.stats() }
 // steps in an outage sets Async.Dir. ctx limits only the wait for room.
 //
 // The event time of the step is the time of this call, unless WithEventTime is given, so that a
-// step that is sent late states when it happened.
+// step that is sent late states when it happened, and withdraws the finding about a deadline that it met.
 func (c *Client) InitAsync(ctx context.Context, spec, id string, opts ...InitOption) error {
 	ic := c.requests().stamped().init(spec, id, opts)
 	c.versions.pin(spec, &ic.init.SpecVersion, &ic.pinned)

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/google/uuid"
@@ -99,7 +100,8 @@ func findStep(ctx context.Context, b asyncBackend, req *spexv1.TransitionRequest
 		switch {
 		case s.GetSeq() <= max(after, 1), at.Before(called.Add(-maxSkew)):
 			return next, false, nil // s and all steps before it are too old to be the step of req
-		case s.GetEventTime() != nil && s.GetEventTime().AsTime().Equal(req.EventTime.AsTime()) && s.GetAction() == req.Action && (req.ToState == "" || s.GetState() == req.ToState):
+		case s.GetEventTime() != nil && s.GetEventTime().AsTime().Equal(req.EventTime.AsTime()) && s.GetAction() == req.Action && (req.ToState == "" || s.GetState() == req.ToState) &&
+			maps.Equal(s.GetData(), req.Data):
 			return s.GetSeq(), true, nil
 		}
 		old = at.Before(called.Add(-lateSkew))

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/frames"
+	"github.com/spexio/spex/internal/strict"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -27,8 +28,8 @@ type callLink struct {
 	ep  *endpoint
 	out *frames.Outbox
 	// opened is set once the stream is open, and ended once it takes no more calls. atHome is set once waiting steps
-	// may use it; see home.
-	opened, ended, atHome atomic.Bool
+	// may use it; see home. strict is set once the server has said that it ignores no field.
+	opened, ended, atHome, strict atomic.Bool
 	// crowded is set if several calls waited when the last message arrived.
 	crowded atomic.Bool
 	ctx     context.Context // ends with the stream
@@ -78,6 +79,8 @@ func (l *callLink) run() {
 		l.opened.Store(true)
 		work.Go(func() { l.send(stream) })
 		work.Go(func() { l.watch(token) })
+		header, _ := stream.Header() // receive returns the error
+		l.strict.Store(len(header.Get(strict.Header)) > 0)
 		err = l.receive(stream)
 	}
 	l.fail(err)

@@ -75,7 +75,14 @@ var (
 	ErrDeviationNotEquivalent = errors.New("client: the model does not have the step; with it, the model would not be equivalent to the specification")
 	// ErrTransitionTimeout is matched by a DeviationError whose judgement has the reason TRANSITION_TIMEOUT.
 	ErrTransitionTimeout = errors.New("client: transition timeout")
+	// ErrRuleBroken is matched by a DeviationError whose step broke a rule. Its response has BrokenRules and Findings.
+	ErrRuleBroken = errors.New("client: the step breaks a rule")
+	// ErrRuleOverdue is matched by the DeviationError with which a Handler hears that the deadline of a rule has passed.
+	ErrRuleOverdue = errors.New("client: a step that a rule expects is overdue")
 )
+
+// reasonRuleOverdue is the code of the judgement that the client makes of a report RULE_OVERDUE.
+const reasonRuleOverdue = "RULE_OVERDUE"
 
 // reasonTransitionTimeout is the code of a judgement about a step that came too late.
 const reasonTransitionTimeout = "TRANSITION_TIMEOUT"
@@ -152,7 +159,7 @@ func (e *Error) unanswered() bool { return e.Reason == 0 && e.Code == codes.Dead
 func (e *Error) stay() bool { return reasons[e.Reason].fate == retryHere }
 
 // DeviationError reports that the error policy of the specification rejects the verdict about a
-// step. The step IS stored, and Response describes it. Do not send the step again.
+// step, or a rule that it broke. The step IS stored, and Response describes it. Do not send the step again.
 type DeviationError struct {
 	// Response is the answer about the stored step, never nil.
 	Response *spexv1.StepResponse
@@ -164,6 +171,8 @@ func (e *DeviationError) Error() string {
 	what := r.GetConformance()
 	if e.Is(ErrTransitionTimeout) {
 		what = "transition timeout"
+	} else if e.Is(ErrRuleOverdue) {
+		return "spex: " + r.GetExplanation()
 	}
 	s := fmt.Sprintf("spex: %s: instance %q, seq %d: %s --[%s]-> %s",
 		what, r.GetId(), r.GetSeq(), r.GetFromState(), r.GetAction(), r.GetState())
@@ -199,6 +208,10 @@ func (e *DeviationError) Is(target error) bool {
 			e.Response.GetConformance() == ConformanceForbidden
 	case ErrTransitionTimeout:
 		return e.Response.GetJudgement().GetReason() == reasonTransitionTimeout
+	case ErrRuleBroken:
+		return len(e.Response.GetBrokenRules()) > 0
+	case ErrRuleOverdue:
+		return e.Response.GetJudgement().GetReason() == reasonRuleOverdue
 	default:
 		return false
 	}

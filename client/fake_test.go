@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/strict"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -158,6 +160,8 @@ type fakeNode struct {
 	spexv1.UnimplementedBackupServiceServer
 
 	address string
+	// strict is set for an address that begins with this word. Other nodes would ignore data.
+	strict  bool
 	cluster *fakeCluster
 	lis     *bufconn.Listener
 	srv     *grpc.Server
@@ -239,7 +243,11 @@ func newNet(addresses ...string) *fakeNet {
 	f := &fakeNet{fakeCluster: newCluster(), nodes: make(map[string]*fakeNode)}
 	for _, a := range addresses {
 		n := &fakeNode{address: a, cluster: f.fakeCluster, lis: bufconn.Listen(1 << 16), srv: grpc.NewServer(), stopped: make(chan struct{})}
-		spexv1.RegisterInstanceServiceServer(n.srv, n)
+		if n.strict = strings.HasPrefix(a, "strict"); n.strict {
+			n.srv.RegisterService(strict.InstanceService(), n)
+		} else {
+			spexv1.RegisterInstanceServiceServer(n.srv, n)
+		}
 		spexv1.RegisterSpecificationServiceServer(n.srv, n)
 		spexv1.RegisterModelServiceServer(n.srv, n)
 		spexv1.RegisterClusterServiceServer(n.srv, n)
@@ -394,6 +402,9 @@ func (n *fakeNode) Calls(s grpc.BidiStreamingServer[spexv1.CallsRequest, spexv1.
 	ctx, end := context.WithCancelCause(s.Context())
 	defer end(nil)
 	var sending sync.Mutex
+	if n.strict {
+		_ = s.SetHeader(metadata.Pairs(strict.Header, "1"))
+	}
 	if err := s.Send(&spexv1.CallsResponse{Routes: n.cluster.routes}); err != nil {
 		return err
 	}

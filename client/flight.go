@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,6 +15,7 @@ import (
 	"github.com/spexio/spex/internal/codec"
 	"github.com/spexio/spex/internal/conformance/fill"
 	"github.com/spexio/spex/internal/frames"
+	"github.com/spexio/spex/internal/strict"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -118,7 +120,7 @@ func (f *flight) board() bool {
 		return false
 	}
 	// A request must not wait in a link that is still opening: it would leave even if its caller has given up by then.
-	if !f.link.opened.Load() || isAsync(f.ctx) && !f.link.atHome.Load() {
+	if !f.link.opened.Load() || isAsync(f.ctx) && !f.link.atHome.Load() || !f.link.strict.Load() && strict.Needed(f.req) {
 		f.next = f.link.ep
 		return false
 	}
@@ -190,11 +192,27 @@ func (f *flight) repeat() error {
 		if begin, ok := f.req.(*spexv1.InitInstanceRequest); ok {
 			begin.MinCatalogIndex = f.c.CatalogIndex() // a new cluster may never reach the index of the former one
 		}
-		sent, err = invoke(f.req, func(to grpc.CallOption) error {
-			return ep.conn.Invoke(ctx, f.method.path, f.req, f.resp, grpc.StaticMethod(), to)
-		})
+		sent, err = f.invoke(ctx, ep)
 		return sent, f.settle(sent, err)
 	})
+}
+
+// invoke makes one ordinary call.
+func (f *flight) invoke(ctx context.Context, ep *endpoint) (sent bool, err error) {
+	path := f.method.path
+	if strict.Needed(f.req) {
+		path += strict.Suffix
+	}
+	sent, err = invoke(f.req, func(to grpc.CallOption) error {
+		return ep.conn.Invoke(ctx, path, f.req, f.resp, grpc.StaticMethod(), to)
+	})
+	if path != f.method.path && status.Code(err) == codes.Unimplemented && !errors.Is(fromRPC(err), ErrNotGRPC) {
+		err = &Error{
+			Code: codes.Unimplemented, Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
+			Message: "the server at " + ep.address + " is of an earlier release, which would ignore the data or the event clock of the request: upgrade all nodes first",
+		}
+	}
+	return sent, err
 }
 
 // settle completes the response of an attempt, and returns the failure that decides about another one.

@@ -13,6 +13,11 @@ type Event struct {
 	// the namespace has stayed in State for longer than its specification allows, whichever
 	// program began the instance. Response then describes the last step of the instance. Err
 	// matches ErrTransitionTimeout if the specification rejects the timeout, else Err is nil.
+	//
+	// Operation is Overdue when a step that a rule expects has not come in time; Err then matches
+	// ErrRuleOverdue, or is nil. It is Withdrawn, with a nil Err, when a late step shows that an earlier
+	// Timeout or Overdue was wrong. For these, and for the timeouts of states, Response describes
+	// the step that began the wait, and its Findings have the details.
 	Operation string
 	// Async is set when no caller waits for the result.
 	Async bool
@@ -50,6 +55,8 @@ func (e *Event) Deviates() bool { return deviates(e.Response) }
 // Close, and through outages. The handler receives timeouts one after another, each at least
 // once, and the manager ignores what it returns for them. IgnoreTimeouts in the options of the
 // manager turns this off.
+//
+// Overdue rules and withdrawn findings arrive like timeouts. An unchecked rule does not call the handler.
 //
 // Batches and streams return their own results and do not call the handler.
 type Handler func(ctx context.Context, e *Event) error

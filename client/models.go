@@ -10,23 +10,28 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// newFields is the lowest feature level at which servers know all fields of a specification: some
-// fields were added after the first release.
-const newFields = 2
+// The feature levels from which servers know the fields of a specification that were added after the first release.
+const (
+	levelFirstModel = 2
+	levelRules      = 6
+)
 
 // requireFeatures refuses a server of an earlier release that would drop a part of the
 // specification.
 func requireFeatures(ctx context.Context, ep *endpoint, s *typesv1.Specification) error {
-	if s.GetFirstModel() <= typesv1.FirstModel_FIRST_MODEL_LEARNED && s.GetErrorPolicy().GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
+	level, fields := uint32(levelFirstModel), "model: specification and on_error.coverage_gap"
+	if len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0 {
+		level, fields = levelRules, "rules, data, timeouts, description and on_error.rule"
+	} else if s.GetFirstModel() <= typesv1.FirstModel_FIRST_MODEL_LEARNED && s.GetErrorPolicy().GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 		return nil
 	}
 	v, err := spexv1.NewClusterServiceClient(ep.conn).GetVersion(ctx, &spexv1.GetVersionRequest{})
-	if err != nil || v.GetFeatureLevel() >= newFields {
+	if err != nil || v.GetFeatureLevel() >= level {
 		return err
 	}
 	return &Error{
 		Code: codes.FailedPrecondition, Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
-		Message: "the server " + ep.address + " is of release " + v.GetVersion() + ", which does not know model: specification and on_error.coverage_gap: upgrade the server, or leave these fields out",
+		Message: "the server " + ep.address + " is of release " + v.GetVersion() + ", which does not know " + fields + ": upgrade the server, or leave these fields out",
 	}
 }
 

@@ -28,6 +28,8 @@ func TestAnOlderServerIsNotAskedForWhatItDoesNotKnow(t *testing.T) {
 			{&typesv1.Specification{Name: "o", FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}, true},
 			{&typesv1.Specification{Name: "o", ErrorPolicy: &typesv1.ErrorPolicy{DeviationStillEquivalent: reject}}, false},
 			{&typesv1.Specification{Name: "o", ErrorPolicy: &typesv1.ErrorPolicy{CoverageGap: reject}}, true},
+			{&typesv1.Specification{Name: "o", Rules: []*typesv1.Rule{{Name: "r"}}}, true},
+			{&typesv1.Specification{Name: "o", Timeouts: []*typesv1.StateTimeout{{State: "s"}}}, true},
 		} {
 			resp, err := c.ApplySpecification(context.Background(), tt.spec)
 			var e *Error

@@ -95,8 +95,8 @@ type Options struct {
 	// DeleteMatching and Mock, and may override what they return. nil leaves this to the policy
 	// of the specification. The Handler also receives timeouts.
 	Handler Handler
-	// IgnoreTimeouts keeps timeouts of instances from the Handler. The client then does not open
-	// the watch that reads them.
+	// IgnoreTimeouts keeps timeouts, overdue rules and their withdrawals from the Handler. The client then
+	// does not open the watch that reads them.
 	IgnoreTimeouts bool
 	// Async configures InitAsync and TransitionAsync.
 	Async Async

@@ -28,6 +28,12 @@ type RefusedStep struct {
 	call string
 }
 
+// Data returns the data of the step, nil if it has none.
+func (s RefusedStep) Data() map[string]string {
+	sc, _ := decodeCall([]byte(s.call)) // ReadRefused has decoded it
+	return sc.step.GetData()
+}
+
 // Refused is the content of the file of refused steps.
 type Refused struct {
 	// Steps are in the order of their refusal, which keeps the order of each instance.
@@ -87,7 +93,7 @@ func DiscardRefused(dir string, steps []RefusedStep) error {
 	return nil
 }
 
-// SendRefused sends steps that ReadRefused has returned again, with their namespaces, request ids and event times, and
+// SendRefused sends steps that ReadRefused has returned again, with their namespaces, request ids, data and event times, and
 // removes those that are stored from the file in dir. The program may be running. It returns the steps that stay, each
 // with its new error. The steps of an instance are sent in order, and none after one that fails. A failure that is not
 // about its step, such as an outage, ends the call and is its error. No step is stored twice if the call is repeated.

@@ -19,7 +19,7 @@ const (
 	timeoutsPauseMax = time.Minute
 )
 
-// timeoutWatch passes the timeouts of a namespace to a handler.
+// timeoutWatch passes the timeouts, overdue rules and withdrawals of a namespace to a handler.
 type timeoutWatch struct {
 	handler Handler
 	watch   func(context.Context, WatchOptions) iter.Seq2[Report, error]
@@ -49,7 +49,7 @@ func (w *timeoutWatch) run(ctx context.Context) {
 // once runs one watch and returns the error that ended it.
 func (w *timeoutWatch) once(ctx context.Context) (last error) {
 	opts := WatchOptions{
-		Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_TIMEOUT}, Cursor: w.cursor,
+		Kinds: []typesv1.ReportKind{ReportTimeout, ReportRuleOverdue, ReportWithdrawn}, Cursor: w.cursor,
 		OnProgress: func(p WatchProgress) {
 			if p.Reports == 0 {
 				w.cursor = p.Cursor
@@ -83,9 +83,19 @@ func (w *timeoutWatch) callHandler(ctx context.Context, r *spexv1.Report) {
 		},
 		Rejected: r.GetRejected(), Spec: r.GetSpec(), SpecVersion: r.GetSpecVersion(), Shard: r.GetShard(),
 	}
+	if f := r.GetFinding(); f != nil {
+		resp.Findings, resp.Judgement.Explanation = []*Finding{f}, f.GetExplanation()
+	}
 	resp.Explanation = resp.Judgement.Explanation
+	operation := "Timeout"
+	switch r.GetKind() {
+	case ReportRuleOverdue:
+		operation, resp.Judgement.Reason = "Overdue", reasonRuleOverdue
+	case ReportWithdrawn:
+		operation, resp.Judgement = "Withdrawn", nil
+	}
 	_ = w.handler(ctx, &Event{
-		Operation: "Timeout", Async: true, Spec: r.GetSpec(), ID: r.GetInstance(), State: r.GetState(),
+		Operation: operation, Async: true, Spec: r.GetSpec(), ID: r.GetInstance(), State: r.GetState(),
 		Response: resp, Err: rejection(resp),
 	})
 }

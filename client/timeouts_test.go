@@ -67,7 +67,7 @@ func TestHandlerHearsOfTimeouts(t *testing.T) {
 		t.Errorf("closed with %v, and %d more events", err, len(told))
 	}
 	asked := n.requests()
-	if r := asked[0]; r.GetNamespace() != "shop" || !slices.Equal(r.GetKinds(), []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_TIMEOUT}) || r.GetFrom() != spexv1.WatchRequest_FROM_NOW {
+	if r := asked[0]; r.GetNamespace() != "shop" || !slices.Equal(r.GetKinds(), []ReportKind{ReportTimeout, ReportRuleOverdue, ReportWithdrawn}) || r.GetFrom() != spexv1.WatchRequest_FROM_NOW {
 		t.Errorf("asked for %v", r)
 	}
 	if len(asked) < 2 || asked[1].GetCursor() != "1" {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -224,13 +225,28 @@ func (w *watcher) run(ctx context.Context) error {
 // connect watches over one connection until it fails, and returns nil when the program has left
 // the loop. answered reports whether the server answered.
 func (w *watcher) connect(ctx context.Context, ep *endpoint) (answered bool, err error) {
+	answered, err = w.read(ctx, ep, w.request())
+	if answered || err == nil || !fromRPC(err).Is(ErrInvalidArgument) {
+		return answered, err
+	}
+	// A server of an earlier release refuses the kinds of rules. No such reports are made while it is in the cluster.
+	req := w.request()
+	req.Kinds = slices.DeleteFunc(slices.Clone(req.Kinds), func(k ReportKind) bool { return k >= ReportRuleBroken && k <= ReportWithdrawn })
+	if len(req.Kinds) == 0 || len(req.Kinds) == len(w.opts.Kinds) {
+		return false, err
+	}
+	return w.read(ctx, ep, req)
+}
+
+// read is connect for one request.
+func (w *watcher) read(ctx context.Context, ep *endpoint, req *spexv1.WatchRequest) (answered bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := 2*w.heartbeat() + watchGrace
 	// The timer also covers the opening of the connection.
 	timer := time.AfterFunc(silence, cancel)
 	defer timer.Stop()
-	stream, err := spexv1.NewWatchServiceClient(ep.conn).Watch(ctx, w.request())
+	stream, err := spexv1.NewWatchServiceClient(ep.conn).Watch(ctx, req)
 	if err != nil {
 		return false, w.why(timer, err)
 	}

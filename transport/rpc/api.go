@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/internal/direct"
 	"github.com/spexio/spex/internal/frames"
+	"github.com/spexio/spex/internal/strict"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -249,7 +250,7 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 		grpc.WaitForHandlers(true),
 		grpc.ForceServerCodecV2(frames.Codec),
 	}, opts.ServerOptions...)...)
-	spexv1.RegisterInstanceServiceServer(server, s)
+	server.RegisterService(strict.InstanceService(), s)
 	spexv1.RegisterSpecificationServiceServer(server, s)
 	spexv1.RegisterModelServiceServer(server, s)
 	spexv1.RegisterClusterServiceServer(server, s)
