@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -265,5 +266,35 @@ func TestProbes(t *testing.T) {
 	h.lifecycle.Drain()
 	if a := h.do("GET", "/readyz", ""); a.status != 503 {
 		t.Errorf("draining: /readyz is %d", a.status)
+	}
+}
+
+func TestNumbersAndBooleansKeepTheirText(t *testing.T) {
+	const fields = `{"gone": null, "a": 12345678901234567890.10, "b":-1E+2,"c": true, "data": "x\"}", "z": null }`
+	want := map[string]string{"a": "12345678901234567890.10", "b": "-1E+2", "c": "true", "data": `x"}`}
+	backend := newFake()
+	h := start(t, backend, transport.APIOptions{}, httpapi.Config{})
+	for path, body := range map[string]string{
+		"/v1/namespaces/default/instances":               `{"id": "x", "spec": "order", "meta": FIELDS}`,
+		"/v1/namespaces/default/instances/x/transitions": `{"action": "pay", "data": FIELDS, "expected_seq": 2}`,
+		"/v1/transitions:batch":                          `{"transitions": [{"id": "y", "action": "pay", "data": {"n": 1}}, {"id": "x", "action": "pay", "data": FIELDS}]}`,
+		"/v1/transitions:stream":                         `{"id": "x", "action": "pay", "data": FIELDS}`,
+	} {
+		a := h.do("POST", path, strings.Replace(body, "FIELDS", fields, 1))
+		var got map[string]string
+		switch req, _, _, _ := backend.saw(); req := req.(type) {
+		case *spexv1.InitInstanceRequest:
+			got = req.Meta
+		case []*spexv1.TransitionRequest:
+			got = req[len(req)-1].Data
+		}
+		if a.status != http.StatusOK || !maps.Equal(got, want) {
+			t.Errorf("%s: %v, %s", path, got, a.body)
+		}
+		for bad, text := range map[string]string{`{"a": 1, "b": [2]}`: "a number, a boolean or null", `{"a": 1, "a": 2}`: "duplicate", `{"a": 1,}`: "invalid character", `{"a": 1}, "request_id": 5`: "request"} {
+			if a := h.do("POST", path, strings.Replace(body, "FIELDS", bad, 1)); a.status != http.StatusBadRequest || !strings.Contains(string(a.body), text) {
+				t.Errorf("%s with %s: %d %s", path, bad, a.status, a.body)
+			}
+		}
 	}
 }

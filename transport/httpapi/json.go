@@ -53,7 +53,7 @@ func (jsonLines) ContentType(any) string       { return "application/json" }
 func (jsonLines) StreamContentType(any) string { return "application/x-ndjson" }
 func (m jsonLines) NewDecoder(r io.Reader) runtime.Decoder {
 	body, _ := r.(pathBody)
-	return oneDocument{m.pb(), r, body.path}
+	return oneDocument{r, body.path}
 }
 func (jsonLines) Delimiter() []byte { return []byte{'\n'} }
 
@@ -67,7 +67,6 @@ type pathBody struct {
 // oneDocument decodes a body with a single JSON document. An empty body leaves the message
 // unchanged: the path may have all that is needed.
 type oneDocument struct {
-	pb   *runtime.JSONPb
 	r    io.Reader
 	path map[string]string
 }
@@ -85,7 +84,7 @@ func (d oneDocument) Decode(v any) error {
 		return fmt.Errorf("cannot read JSON into a %T", v)
 	}
 	// Unlike the decoder of a stream, this refuses anything after the document.
-	if err := d.pb.UnmarshalOptions.Unmarshal(data, m); err != nil {
+	if err := unmarshal(data, m); err != nil {
 		return fmt.Errorf("the body is not a valid %s in JSON: %s", m.ProtoReflect().Descriptor().FullName(), withHint(schemaName(err.Error()), m.ProtoReflect().Descriptor()))
 	}
 	fields := m.ProtoReflect().Descriptor().Fields()

@@ -12,9 +12,15 @@ import (
 // unknownField finds the unknown field in an error of protojson.
 var unknownField = regexp.MustCompile(`unknown field "([^"]*)"`)
 
+// nestedValue finds the error of protojson about an object or a list in a map.
+var nestedValue = regexp.MustCompile(`invalid value for string field value: [{\[]`)
+
 // withHint adds to an error about JSON the field that the caller may have meant: answers have
 // "state" where requests have "to_state" or "initial_state".
 func withHint(text string, of protoreflect.MessageDescriptor) string {
+	if nestedValue.MatchString(text) {
+		return text + ": a value in data or meta is a string, a number, a boolean or null"
+	}
 	m := unknownField.FindStringSubmatch(text)
 	if m == nil {
 		return text

@@ -90,7 +90,7 @@ func sendSteps(stream grpc.BidiStreamingClient[spexv1.TransitionRequest, spexv1.
 			continue
 		}
 		step := new(spexv1.TransitionRequest)
-		if err := jsonIn.Unmarshal(line, step); err != nil {
+		if err := unmarshal(line, step); err != nil {
 			return invalid("line %d is not a valid spex.v1.TransitionRequest in JSON: %s; this line and all after it were not applied", n, withHint(err.Error(), step.ProtoReflect().Descriptor()))
 		}
 		if err := stream.Send(step); errors.Is(err, io.EOF) {

@@ -1,0 +1,81 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"google.golang.org/protobuf/proto"
+)
+
+// unmarshal reads a request. Unlike protojson, it takes numbers and booleans in data and meta as their text, so that an
+// amount never passes through a float, and null as no value. Only a body that protojson refuses is read again.
+func unmarshal(body []byte, m proto.Message) error {
+	err := jsonIn.Unmarshal(body, m)
+	if err == nil || !bytes.Contains(body, []byte(`"data"`)) && !bytes.Contains(body, []byte(`"meta"`)) {
+		return err
+	}
+	if !json.Valid(body) {
+		return json.Unmarshal(body, new(any)) // protojson may have stopped earlier, at a number that is fine
+	}
+	return jsonIn.Unmarshal(quoteScalars(body), m)
+}
+
+// quoteScalars rewrites the objects data and meta of valid JSON, and copies the rest.
+func quoteScalars(in []byte) []byte {
+	out := make([]byte, 0, len(in)+len(in)/8)
+	for before, last := []byte(nil), []byte(nil); len(in) > 0; {
+		var blanks, token []byte
+		blanks, token, in = cutToken(in)
+		out = append(append(out, blanks...), token...)
+		if string(token) == "{" && string(last) == ":" && (string(before) == `"data"` || string(before) == `"meta"`) {
+			out, in = quoteMembers(out, in)
+		}
+		before, last = last, token
+	}
+	return out
+}
+
+// quoteMembers moves the members of an object from in to out. It stops at the closing brace, or in a value that is an
+// object or a list, which protojson then refuses.
+func quoteMembers(out, in []byte) (_, rest []byte) {
+	for comma := ""; ; {
+		blanks, key, rest := cutToken(in)
+		if string(key) == "," {
+			blanks, key, rest = cutToken(rest)
+		} else if string(key) == "}" {
+			return out, in
+		}
+		_, _, rest = cutToken(rest) // the colon
+		_, value, rest := cutToken(rest)
+		if out, in = append(out, blanks...), rest; string(value) == "null" {
+			continue
+		}
+		out, comma = append(append(append(out, comma...), key...), ':'), ","
+		switch value[0] {
+		case '{', '[':
+			return append(out, value...), in
+		case '"':
+			out = append(out, value...)
+		default:
+			out = append(append(append(out, '"'), value...), '"')
+		}
+	}
+}
+
+// cutToken returns the next token of valid JSON, and what stands before and after it. json.Decoder would allocate
+// for each token.
+func cutToken(in []byte) (blanks, token, rest []byte) {
+	rest = bytes.TrimLeft(in, " \t\r\n")
+	blanks, end := in[:len(in)-len(rest)], len(rest)
+	if len(rest) > 0 && rest[0] == '"' {
+		for end = 1; rest[end] != '"'; end++ {
+			if rest[end] == '\\' {
+				end++
+			}
+		}
+		end++
+	} else if i := bytes.IndexAny(rest, "{}[]:, \t\r\n"); i >= 0 {
+		end = max(i, 1)
+	}
+	return blanks, rest[:end], rest[end:]
+}

@@ -1,0 +1,27 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// The result is JSON, and a request that needs no rewriting keeps its meaning.
+func FuzzQuoteScalars(f *testing.F) {
+	for _, seed := range []string{`{"data":{}}`, `{"data":{"a":null, "b":[1],"c":2}} `, `{"id":"\"data\":{\\","data" : {"a":"1" , "meta":"{"}}`, `7`, `["data",{"meta":{"a":null}}]`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, in []byte) {
+		if !json.Valid(in) {
+			return
+		}
+		var before, after spexv1.TransitionRequest
+		out := quoteScalars(in)
+		if !json.Valid(out) || jsonIn.Unmarshal(in, &before) == nil && (jsonIn.Unmarshal(out, &after) != nil || !proto.Equal(&before, &after)) {
+			t.Errorf("%s became %s", in, out)
+		}
+	})
+}
