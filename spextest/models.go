@@ -117,13 +117,14 @@ func (c *config) passed(ctx context.Context, m client.Manager) error {
 }
 
 // compareModels compares the models with their specifications. A run that passes writes the
-// models. A run that fails writes its steps to files beside the existing models.
-func (c *config) compareModels(ctx context.Context, m client.Manager) (code int, err error) {
+// models. A run that fails writes its steps to files beside the existing models. violated is set
+// if the tests violated a rule.
+func (c *config) compareModels(ctx context.Context, m client.Manager, violated bool) (code int, err error) {
 	all, several, err := gather(ctx, m)
 	if err != nil {
 		return 1, err
 	}
-	stay := len(several) > 0 && !c.report
+	stay := (violated || len(several) > 0) && !c.report
 	for _, name := range slices.Sorted(maps.Keys(several)) {
 		fmt.Fprintf(c.output, "spextest: %s: applied in %d versions, so it has no single model: give each test the same specification, or another name\n", name, several[name])
 		if err := c.removeSeen(name); err != nil {

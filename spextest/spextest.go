@@ -10,6 +10,9 @@
 // policy accepts the step. The report states how model and specification differ, and which
 // transitions of the specification no test has taken.
 //
+// The run also fails when a step broke a rule, or the deadline of a rule passed while the tests ran, even
+// if only some of them ran. Unchecked rules are reported, and do not fail it.
+//
 // With the line `model: specification`, a step to another state than the one that the specification
 // names is forbidden too. If a specification does not have that line, the program may have more
 // states than the specification. The run then also fails when the tests have not shown everything
@@ -44,6 +47,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/client/local"
+	"github.com/spexio/spex/internal/rules/compile"
 	"github.com/spexio/spex/internal/specfile"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -69,7 +73,7 @@ var current struct {
 // Manager returns the manager of the current Run, which the code under test uses instead of a
 // manager of a cluster. For a specification with the line `model: specification` it answers as a
 // cluster does: a forbidden step returns a *client.DeviationError. Any other model learns, and
-// accepts every step. All tests share the manager, and it refuses to seal a model. Manager panics
+// accepts every step that breaks no rule. All tests share the manager, and it refuses to seal a model. Manager panics
 // outside of a Run.
 func Manager() client.Manager {
 	current.mu.Lock()
@@ -172,7 +176,7 @@ func Output(w io.Writer) Option { return func(c *config) { c.output = w } }
 
 // Run runs the tests of m, a *testing.M, and returns the exit status for the process: that of
 // the tests when they failed, 1 when a model is not equivalent to its specification or cannot
-// be written, else 0.
+// be written, or when a rule was violated, else 0.
 func Run(m interface{ Run() int }, opts ...Option) int {
 	c := &config{output: os.Stderr, partial: partialRun}
 	for _, o := range opts {
@@ -228,6 +232,10 @@ func (c *config) run(m interface{ Run() int }) (code int, err error) {
 	if err := manager.Flush(ctx); err != nil {
 		return code, err
 	}
+	violated, err := c.reportRules(ctx, manager)
+	if err != nil {
+		return code, err
+	}
 	if code != 0 {
 		fmt.Fprintln(c.output, "spextest: the tests failed, so the models stay as they are")
 		all, _, err := gather(ctx, manager)
@@ -238,9 +246,12 @@ func (c *config) run(m interface{ Run() int }) (code int, err error) {
 	}
 	if why := c.partial(); why != "" && !c.merge {
 		fmt.Fprintf(c.output, "spextest: only a part of the tests ran (%s), so the models stay as they are and are not checked; set %s=1 to add the steps to them\n", why, mergeVariable)
+		if violated && !c.report { // unlike a model, a rule needs no other test
+			return 1, nil
+		}
 		return 0, c.passed(ctx, manager)
 	}
-	return c.compareModels(ctx, manager)
+	return c.compareModels(ctx, manager, violated)
 }
 
 // partialRun names the flag that left tests out, if any.
@@ -323,7 +334,7 @@ func applyAll(ctx context.Context, m client.Manager, paths []string) (all []stri
 			if err != nil {
 				return nil, err
 			}
-			s, err := spec.Parse(file, data)
+			s, err := compile.Parse(file, data)
 			if err != nil {
 				return nil, err
 			}
