@@ -55,7 +55,7 @@ func TestBench(t *testing.T) {
 func TestBenchOverEveryProtocol(t *testing.T) {
 	sh, nodes := devShell(t, &devOptions{nodes: 1, shards: 1, dataDir: t.TempDir(), httpHost: "127.0.0.1"})
 	for _, protocol := range []string{"client", "grpc", "http --http-addr " + nodes[0].HTTPAddr()} {
-		for _, load := range []string{"--batch 1", "--batch 3", "--workload orders"} {
+		for _, load := range []string{"--batch 1", "--batch 3", "--workload orders", "--workload rules", "--workload rules --batch 3"} {
 			flags := "--protocol " + protocol + " " + load
 			sh.env["SPEX_NAMESPACE"] = flags
 			var b bench.ResultJSON
@@ -69,9 +69,12 @@ func TestBenchOverEveryProtocol(t *testing.T) {
 			}
 			stored := int64(0)
 			for _, in := range list.GetInstances() {
+				if len(in.GetUncheckedRules())+len(in.GetBrokenRules()) > 0 || (len(in.GetExpected()) > 0) != (b.Workload == "rules") {
+					t.Errorf("%s: rules of %v", flags, in)
+				}
 				stored += int64(in.GetSeq())
 			}
-			if b.Workload == "loop" {
+			if b.Workload != "orders" {
 				stored -= int64(b.Instances) // they begin before the measurement
 			}
 			if b.Errors > 0 || b.Transitions <= 8 || b.Transitions != stored || b.Instances != len(list.GetInstances()) {

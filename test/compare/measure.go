@@ -28,7 +28,9 @@ const (
 func measure(ctx context.Context, s *system, rows []row, o options, turn int, found results) error {
 	var errs []error
 	for _, secure := range []bool{false, true} {
-		rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.secure != secure })
+		rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
+			return r.secure != secure || r.plain != "" && (s.isEtcd || s.clientFor(r) != s.binary)
+		})
 		if len(rows) == 0 {
 			continue
 		}

@@ -155,6 +155,9 @@ func (r results) details(rows []row, systems []*system) (lines [][]string) {
 			}
 			add(title, s.name, func(col column) string { return r.value(c, col) })
 			title = "" // in the first line of the load only
+			if plain := (cell{row.plain, s.name}); r[plain] != nil {
+				add("", "*with rules / plain*", func(col column) string { return "*" + r.ratio(c, plain, col) + "*" })
+			}
 			if c != first && r[first] != nil {
 				add("", "*"+first.system+" / "+s.name+"*", func(col column) string { return "*" + r.ratio(first, c, col) + "*" })
 			}

@@ -2,7 +2,10 @@
 
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestTable(t *testing.T) {
 	rows, err := chooseRows("64,idle,256")
@@ -48,5 +51,16 @@ func TestChooseRows(t *testing.T) {
 	}
 	if rows, err := chooseRows("64,unknown"); err == nil {
 		t.Errorf("rows %v for an unknown name", rows)
+	}
+}
+
+func TestRulesStandBesidePlainSteps(t *testing.T) {
+	rows, err := chooseRows("rules")
+	if err != nil || len(rows) != 2 {
+		t.Fatalf("%d rows, %v", len(rows), err)
+	}
+	found := results{{"256", "Spex"}: {0: {rate: 100, servers: 10}}, {"rules", "Spex"}: {0: {rate: 80, servers: 12}}}
+	if got := found.tables(rows, []*system{{name: "Spex"}}); !strings.Contains(got, "*with rules / plain* | *0.80* | *-* | *-* | *1.20* |") {
+		t.Error(got)
 	}
 }

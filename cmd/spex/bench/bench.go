@@ -90,6 +90,9 @@ With --workload orders there is no fixed set of instances. Each caller begins an
 order of ` + ordersSpecName + ` with a new UUID and 200 bytes of metadata, sends its
 seven transitions, and begins the next. All eight steps count.
 
+--workload rules has the steps of the default, loop, with three fields of data and two
+rules: a sum for each currency, and a deadline that each step renews.
+
 TLS and the token are those of every command. The token needs the role owner.
 
 On Linux the command also measures the servers that run on this machine, if this user
@@ -117,7 +120,7 @@ has NAME:PASSWORD.`,
 
 func (f *flags) addTo(cmd *cobra.Command) {
 	cmd.Flags().StringVar((*string)(&f.protocol), "protocol", string(protocolClient), "client, grpc or http")
-	cmd.Flags().StringVar((*string)(&f.workload), "workload", string(workloadLoop), "loop or orders")
+	cmd.Flags().StringVar((*string)(&f.workload), "workload", string(workloadLoop), "loop, orders or rules")
 	cmd.Flags().StringSliceVar(&f.httpAddrs, "http-addr", nil, "`host:port` of a server's --http-listen, for --protocol http; repeatable or comma separated")
 	cmd.Flags().StringVar(&f.etcdCA, "etcd-ca", "", "connect to --etcd with TLS, and trust the certificate authorities in this PEM `file`")
 	cmd.Flags().StringVar((*string)(&f.mode), "mode", "", "calls, batch, async or stream (default calls, or batch with --batch)")
@@ -154,8 +157,10 @@ func (f *flags) complete() error {
 		return cli.Usagef("--mode must be calls, batch, async or stream")
 	case f.mode != modeBatch && f.batch > 1:
 		return cli.Usagef("--batch needs --mode batch")
-	case f.workload != workloadLoop && f.workload != workloadOrders:
-		return cli.Usagef("--workload must be loop or orders")
+	case f.workload != workloadLoop && f.workload != workloadOrders && f.workload != workloadRules:
+		return cli.Usagef("--workload must be loop, orders or rules")
+	case f.workload == workloadRules && len(f.etcd) > 0:
+		return cli.Usagef("--workload rules is not for --etcd")
 	case f.workload == workloadOrders && f.mode != modeCalls:
 		return cli.Usagef("--workload orders takes --mode calls")
 	}

@@ -19,7 +19,7 @@ type ResultJSON struct {
 	Seconds              float64 `json:"seconds"`
 	Mode                 string  `json:"mode"`             // how the transitions were sent
 	Protocol             string  `json:"protocol"`         // what carried them: `client`, `grpc` or `http`
-	Workload             string  `json:"workload"`         // `loop` or `orders`
+	Workload             string  `json:"workload"`         // `loop`, `orders` or `rules`
 	Concurrency          int     `json:"concurrency"`      // how many were in flight
 	Instances            int     `json:"instances"`        // instances that took them
 	Batch                int     `json:"batch"`            // transitions in each request

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/rules/compile"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -48,14 +49,14 @@ func (s *spex) begin(ctx context.Context, id string) error {
 }
 
 func (s *spex) step(ctx context.Context, id string, t spec.Transition) error {
-	_, err := s.Transition(ctx, id, t.Action, t.To)
+	_, err := s.Transition(ctx, id, t.Action, t.To, client.WithData(s.workload.data()))
 	return ignoreDeviation(err)
 }
 
 func (s *spex) batch(ctx context.Context, ids []string) (acknowledged int64, err error) {
 	steps := make([]*spexv1.TransitionRequest, len(ids))
 	for i, id := range ids {
-		steps[i] = newStep(id)
+		steps[i] = s.newStep(id)
 	}
 	results, err := s.TransitionBatch(ctx, steps)
 	acknowledged, failed := countResults(results)
@@ -93,8 +94,8 @@ func (s *spex) finish(ctx context.Context) error {
 	return nil
 }
 
-func newStep(id string) *spexv1.TransitionRequest {
-	return &spexv1.TransitionRequest{Id: id, Action: tick.Action, ToState: tick.To}
+func (s *spex) newStep(id string) *spexv1.TransitionRequest {
+	return &spexv1.TransitionRequest{Id: id, Action: tick.Action, ToState: tick.To, Data: s.workload.data()}
 }
 
 func newRequestID() string { return uuid.Must(uuid.NewV7()).String() }
@@ -111,13 +112,16 @@ func ignoreDeviation(err error) error {
 // applySpec applies the specification of bench. It fails if the namespace has another
 // specification of that name.
 func (s *spex) applySpec(ctx context.Context) error {
-	want := s.workload.specification()
+	want, err := s.workload.specification()
+	if err != nil {
+		return err
+	}
 	have, _, err := s.GetSpecification(ctx, want.Name, 0)
 	switch {
 	case errors.Is(err, client.ErrSpecificationNotFound):
 	case err != nil:
 		return err
-	case !proto.Equal(have, want.Proto()):
+	case !proto.Equal(compile.Source(have), want.Proto()):
 		return fmt.Errorf("the namespace has a different specification called %q: choose another --namespace, or delete that specification", want.Name)
 	}
 	applied, err := s.ApplySpecification(ctx, want.Proto())

@@ -46,7 +46,7 @@ func (s *spexGRPC) batch(ctx context.Context, ids []string) (acknowledged int64,
 }
 
 func (s *spexGRPC) request(id string, t spec.Transition) *spexv1.TransitionRequest {
-	return &spexv1.TransitionRequest{Namespace: s.namespace, Id: id, Action: t.Action, ToState: t.To, RequestId: newRequestID()}
+	return &spexv1.TransitionRequest{Namespace: s.namespace, Id: id, Action: t.Action, ToState: t.To, RequestId: newRequestID(), Data: s.workload.data()}
 }
 
 // spexHTTP sends steps as JSON. The Go client only prepares and cleans up. The names in a step are those of
@@ -78,13 +78,13 @@ func (s *spexHTTP) begin(ctx context.Context, id string) error {
 }
 
 func (s *spexHTTP) step(ctx context.Context, id string, t spec.Transition) error {
-	body := fmt.Appendf(nil, `{"action":"%s","to_state":"%s","request_id":"%s"}`, t.Action, t.To, newRequestID())
+	body := fmt.Appendf(nil, `{"action":"%s","to_state":"%s","request_id":"%s"%s}`, t.Action, t.To, newRequestID(), s.workload.dataJSON())
 	return s.servers.post(ctx, s.instances()+"/"+id+"/transitions", body, nil)
 }
 
 func (s *spexHTTP) batch(ctx context.Context, ids []string) (acknowledged int64, err error) {
 	body := jsonList("transitions", ids, func(body []byte, id string) []byte {
-		return fmt.Appendf(body, `{"namespace":%q,"id":"%s","action":"%s","to_state":"%s","request_id":"%s"}`, s.namespace, id, tick.Action, tick.To, newRequestID())
+		return fmt.Appendf(body, `{"namespace":%q,"id":"%s","action":"%s","to_state":"%s","request_id":"%s"%s}`, s.namespace, id, tick.Action, tick.To, newRequestID(), s.workload.dataJSON())
 	})
 	err = s.servers.post(ctx, "/v1/transitions:batch", body, func(response []byte) (err error) {
 		acknowledged, err = countJSONResults(response, len(ids))

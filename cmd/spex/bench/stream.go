@@ -25,7 +25,7 @@ func (r *run) sendAsync(ctx context.Context, s *spex) {
 			count() // for the display of the progress
 		}
 		started := r.now()
-		if err := s.TransitionAsync(ctx, r.next(1)[0], tick.Action, tick.To); err != nil {
+		if err := s.TransitionAsync(ctx, r.next(1)[0], tick.Action, tick.To, client.WithData(s.workload.data())); err != nil {
 			// The buffer is full and no server answers: wait until the calls in it have failed.
 			_ = s.Flush(ctx)
 			continue
@@ -78,7 +78,7 @@ func (r *run) sendStream(ctx context.Context, s *spex, window int) error {
 			case <-ctx.Done():
 				return
 			}
-			step := newStep(r.next(1)[0])
+			step := s.newStep(r.next(1)[0])
 			step.RequestId = newRequestID()
 			mu.Lock()
 			started[step.RequestId] = r.now()
