@@ -24,7 +24,8 @@ func (s *Shard) checkRules(p *specState, key Key, in *instance, req *request) {
 		Data: req.data, Meta: in.meta, MissingCauses: req.missing,
 	}
 	replayed := in.rules.GetEventClock()
-	if replayed && s.counts(p, timeoutDeadline, t.To) {
+	// What a model has learned by now depends on the order in which cases are replayed.
+	if replayed && (s.counts(p, timeoutDeadline, t.To) || s.endingOf(p, t.To) == unlearned) {
 		st.Idle = p.rules.timeout
 	}
 	s.takeResult(p, key, in, p.ruleSet.Check(in.rules, &st))
@@ -34,11 +35,21 @@ func (s *Shard) checkRules(p *specState, key Key, in *instance, req *request) {
 }
 
 // expireRules reports the deadlines of rules and states that have passed, and returns the changed record.
-func (s *Shard) expireRules(rec *record) *record {
+func (s *Shard) expireRules(rec *record) *record { return s.expireRulesAt(rec, s.now) }
+
+// prolongQuiet applies the quiet_until of a repeated step that is still the last one: a log may have grown since its first replay.
+func (s *Shard) prolongQuiet(rec *record, first Result, until int64) {
+	res, stored := first.Value.(*StepResult)
+	if in := rec.live; stored && until != 0 && in != nil && in.rules.GetEventClock() && res.Ref.Incarnation == in.incarnation && res.Ref.Seq == in.seq {
+		s.expireRulesAt(rec, until)
+	}
+}
+
+func (s *Shard) expireRulesAt(rec *record, now int64) *record {
 	rec = s.records.own(rec)
 	p := s.spec(rec.spec)
 	s.unschedule(rec.key, rec.live)
-	s.takeResult(p, rec.key, rec.live, p.ruleSet.Expire(rec.live.rules, s.now))
+	s.takeResult(p, rec.key, rec.live, p.ruleSet.Expire(rec.live.rules, now))
 	s.schedule(rec.key, rec.live)
 	s.put(rec)
 	return rec

@@ -132,6 +132,7 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 	asked := model.Transition{Action: c.GetAction(), To: c.GetToState()}
 	if rec != nil {
 		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Step, body, asked); done {
+			s.prolongQuiet(rec, res, c.GetQuietUntil())
 			return res
 		}
 	}

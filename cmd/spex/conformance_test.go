@@ -116,11 +116,11 @@ func logTimesSession(s session) {
 	const replay = "replay log.csv --actions-only --fail-on-deviation --spec "
 	s.apply("timed", "model: specification\ntransition_timeout: 2d")
 	s.write("log.csv", "case,activity,time\nl1,__initialisation__,2015-03-01\nl1,grant,2015-03-03\nl2,__initialisation__,2015-03-01\nl2,grant,2015-03-04\n")
-	s.says(replay+"timed", 1, "timeouts 1", `timeout in case "l2"`)
+	s.says(replay+"timed", 1, "timeouts 1", `timeout: "l2" stayed`)
 	s.apply("patient", "model: specification\ntransition_timeout: 2d\non_error: {transition_timeout: accept}")
 	s.says(replay+"patient --prefix again-", 0, "timeouts 1")
 	s.write("log.csv", "case,activity\nl3,__initialisation__\nl3,grant\n")
-	s.says(replay+"timed", 0, "transition_timeout was not checked for 1 event")
+	s.says(replay+"timed", 0, "deadlines were not checked for 1 event")
 	s.write("log.csv", "case,activity,time\nl4,grant,2015-03-01\nl4,ask,2016-03-01\n")
 	s.says(replay+"timed", 1, "timeouts 0", "forbidden 1") // the case waited in a terminal state
 	s.says("model deviation timed 'granted --[ask]-> asked'", 0, "since 2016-03-01", "l4 3 2016-03-01")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
@@ -32,7 +33,7 @@ func newDeviationsCommand(a *cli.App) *cobra.Command {
 	var f deviationsFlags
 	cmd := &cobra.Command{
 		Use:   "deviations",
-		Short: "List the steps that the specification forbids, or that are new",
+		Short: "List the steps that are forbidden or new, and the rules that were violated",
 		Long: `List the distinct steps whose conformance is not ok. For each step the list has how
 often it was taken, the first and the last instance that took it, by event time, and why
 it is listed. Forbidden steps that are consequences of one are shown under it.
@@ -43,6 +44,10 @@ it is listed. Forbidden steps that are consequences of one are shown under it.
 
 To list the instances: spex instance list --where 'conformance == "forbidden"'
 
+Rules follow if they were violated (broken by a step, or overdue) or could not be checked,
+each with its last finding. Withdrawn findings do not count. Reviews and --limit do not
+apply to rules.
+
 The list shows the version of the specification if a step is about an older one: an
 instance keeps the version that it began with.
 
@@ -51,7 +56,8 @@ model reject' adds a note, which the list then shows.
 
 --fail-on-deviation fails for forbidden and unclear steps, unless a review has rejected
 them and they have not happened since. That includes steps that the cluster has only
-counted, because there were too many distinct ones; a warning has their number.`,
+counted, because there were too many distinct ones; a warning has their number. It
+also fails for a violated rule, and never for an unchecked one.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.limit < 1 || f.limit > maxDeviations {
@@ -65,7 +71,7 @@ counted, because there were too many distinct ones; a warning has their number.`
 	cmd.Flags().StringVar(&f.spec, "spec", "", "only deviations of this specification")
 	cmd.Flags().Var((*cli.Duration)(&f.since), "since", "only steps that the cluster received within this time, for example 24h or 7d; the counts still cover all time")
 	cmd.Flags().IntVar(&f.limit, "limit", 1000, "read at most this many, the most frequent first; --since and --unreviewed select from these")
-	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 for forbidden or unclear steps that no later review has rejected")
+	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 for violated rules, and for forbidden or unclear steps that no later review has rejected")
 	cmd.Flags().BoolVar(&f.unreviewed, "unreviewed", false, "only deviations without a rejection")
 	return cmd
 }
@@ -85,18 +91,27 @@ func listDeviations(ctx context.Context, a *cli.App, c *client.Client, f deviati
 	if f.unreviewed {
 		out = slices.DeleteFunc(out, func(d deviationJSON) bool { return d.Rejection != nil && !(f.fail && d.recurred()) })
 	}
+	var from time.Time
 	if f.since != 0 {
-		from := a.Now().Add(-f.since)
+		from = a.Now().Add(-f.since)
 		out = takenAfter(out, from)
 		overflow = slices.DeleteFunc(overflow, func(o *spexv1.DeviationOverflow) bool { return o.GetLastStoredTime().AsTime().Before(from) })
 	}
-	listed := withinLimit(out, f.limit)
-	if len(listed) == 0 {
+	listed, rules := withinLimit(out, f.limit), ruleDeviations(resp.GetRules(), from)
+	all := append(slices.Clip(listed), rules...)
+	if len(all) == 0 {
 		warnUnknownSpec(ctx, a, c, f.spec)
 	}
-	err = a.Emit(listed, func(w io.Writer, p cli.Painter) {
-		if len(listed) > 0 || len(overflow) == 0 {
-			drawDeviations(w, p, listed, f.spec == "", len(listed) > 0 && older(listed, newestVersions(ctx, c)))
+	err = a.Emit(all, func(w io.Writer, p cli.Painter) {
+		showVersion := len(all) > 0 && older(all, newestVersions(ctx, c))
+		if len(listed) > 0 || len(overflow)+len(rules) == 0 {
+			drawDeviations(w, p, listed, f.spec == "", showVersion)
+		}
+		if len(rules) > 0 {
+			if len(listed) > 0 {
+				cli.Println(w, "")
+			}
+			drawRuleDeviations(w, p, rules, f.spec == "", showVersion)
 		}
 	})
 	if err != nil {
@@ -113,7 +128,7 @@ func listDeviations(ctx context.Context, a *cli.App, c *client.Client, f deviati
 		return &client.PartialError{Failures: failures}
 	}
 	if f.fail {
-		return noneOpen(out, overflow, cut)
+		return cmp.Or(noneOpen(out, overflow, cut), noneViolated(rules))
 	}
 	return nil
 }

@@ -24,15 +24,7 @@ func drawDeviations(w io.Writer, p cli.Painter, deviations []deviationJSON, show
 		cli.Println(w, "No deviations.")
 		return
 	}
-	header := []string{"STEP", "COUNT"}
-	if showSpec {
-		header = append(header, "SPEC")
-	}
-	if showVersion {
-		header = append(header, "VERSION")
-	}
-	t := cli.NewTable(append(header, "LAST TIME")...)
-	t.Fit = p.Width
+	t := newDeviationTable(p, showSpec, showVersion, "STEP", "COUNT")
 	deviations = slices.SortedStableFunc(slices.Values(deviations), func(a, b deviationJSON) int {
 		return conformance.Severity(b.Conformance) - conformance.Severity(a.Conformance)
 	})
@@ -46,9 +38,20 @@ func drawDeviations(w io.Writer, p cli.Painter, deviations []deviationJSON, show
 	t.Write(w, p)
 }
 
-// draw adds the row of a deviation, with the reason and the instances that took the step below it.
-func (d deviationJSON) draw(t *cli.Table, showSpec, showVersion bool) {
-	row := []any{showTransition(d.Transition.From, d.Transition.Action, d.Transition.To), d.Count}
+// newDeviationTable returns a table with the columns that steps and rules share after those of header.
+func newDeviationTable(p cli.Painter, showSpec, showVersion bool, header ...string) *cli.Table {
+	if showSpec {
+		header = append(header, "SPEC")
+	}
+	if showVersion {
+		header = append(header, "VERSION")
+	}
+	t := cli.NewTable(append(header, "LAST TIME")...)
+	t.Fit = p.Width
+	return t
+}
+
+func (d deviationJSON) addRow(t *cli.Table, showSpec, showVersion bool, row ...any) {
 	if showSpec {
 		row = append(row, d.Spec)
 	}
@@ -56,6 +59,11 @@ func (d deviationJSON) draw(t *cli.Table, showSpec, showVersion bool) {
 		row = append(row, d.SpecVersion)
 	}
 	t.Row(append(row, cli.ShowSecond(happened(d.LastEventTime, d.LastTime)))...)
+}
+
+// draw adds the row of a deviation, with the reason and the instances that took the step below it.
+func (d deviationJSON) draw(t *cli.Table, showSpec, showVersion bool) {
+	d.addRow(t, showSpec, showVersion, d.Transition.show(), d.Count)
 	if d.Explanation != "" {
 		t.Note(d.Explanation)
 	}

@@ -18,12 +18,12 @@ const conformanceHelp = `Spex records every step, and shows its conformance:
 
   ok         the specification allows the step, or somebody has accepted it
   new        the specification allows it, and the sealed model did not have it
-  forbidden  the specification does not allow it
+  forbidden  the specification does not allow it, or it breaks a rule
   unclear    a learned model is not enough to tell
   pending    it is held, or not judged yet
 
 The exit status is 1 when on_error of the specification rejects the step. By default it
-rejects forbidden steps only, and none while the model learns.`
+rejects forbidden steps only, and while the model learns only those that break a rule.`
 
 func newInstanceCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
@@ -53,7 +53,7 @@ func newInstanceInitCommand(a *cli.App) *cobra.Command {
 		Example: "  spex instance init order order-17 --meta customer=acme",
 		Args:    cli.ExactArgs("SPEC", "ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			pairs, err := parseMeta(meta)
+			pairs, err := parsePairs("--meta", meta)
 			if err != nil {
 				return err
 			}
@@ -81,7 +81,7 @@ func newInstanceInitCommand(a *cli.App) *cobra.Command {
 
 func newInstanceTransitionCommand(a *cli.App) *cobra.Command {
 	var requestID string
-	var after []string
+	var after, data []string
 	var expected uint64
 	cmd := &cobra.Command{
 		Use:   "transition ID ACTION [STATE]",
@@ -94,7 +94,7 @@ With --after the step waits for steps that other programs have yet to report: Sp
 it, and judges it when they have arrived, or after the cause_timeout of the specification.
 
 ` + conformanceHelp,
-		Example: `  spex instance transition order-17 pay paid
+		Example: `  spex instance transition order-17 pay paid --data amount=59.90
   spex instance transition order-17 ship --request-id parcel-4 --after payment-9`,
 		Args: cli.RangeArgs(2, "ID", "ACTION", "STATE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -104,7 +104,11 @@ it, and judges it when they have arrived, or after the cause_timeout of the spec
 					return cli.Usagef("STATE is empty: omit it to take the state from the specification")
 				}
 			}
-			var opts []client.StepOption
+			fields, err := parsePairs("--data", data)
+			if err != nil {
+				return err
+			}
+			opts := []client.StepOption{client.WithData(fields)}
 			if expected != 0 {
 				opts = append(opts, client.WithExpectedSeq(expected))
 			}
@@ -119,6 +123,7 @@ it, and judges it when they have arrived, or after the cause_timeout of the spec
 			})
 		},
 	}
+	cmd.Flags().StringArrayVar(&data, "data", nil, "`key=value` kept with the step, for rules; repeatable")
 	cmd.Flags().StringArrayVar(&after, "after", nil, "`request-id` of a step that this one follows from, repeatable")
 	cmd.Flags().Uint64Var(&expected, "expected-seq", 0, "sequence number that the step must get (default: any)")
 	cmd.Flags().StringVar(&requestID, "request-id", "", "request id, which makes the call idempotent: a retry with the same one has no further effect (default: a new one)")
@@ -161,14 +166,19 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 		return
 	}
 	c := conformanceCell(r.Conformance)
-	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(c.Style, c.Text+conformanceMeanings[r.Conformance]))
+	if c.Text += conformanceMeanings[r.Conformance]; len(r.UncheckedRules) > 0 && r.Conformance == client.ConformanceOK {
+		c = cli.Cell{Text: c.Text + ", with " + cli.Plural(len(r.UncheckedRules), "unchecked rule"), Style: cli.Warn}
+	}
+	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(c.Style, c.Text))
 	var l cli.Pairs
 	l.Add("  step", fmt.Sprintf("%d: %s", r.Seq, showTransition(r.FromState, r.Action, r.State)))
 	l.Add("  spec", fmt.Sprintf("%s version %d", r.Spec, r.SpecVersion))
 	if r.Explanation != "" {
 		l.Add("  why", r.Explanation)
 	}
-	if r.Conformance == client.ConformanceForbidden && !r.Rejected {
+	if len(r.BrokenRules) > 0 && !r.Rejected {
+		l.Add("  note", "not rejected: on_error.rule accepts steps that break a rule")
+	} else if r.Conformance == client.ConformanceForbidden && !r.Rejected {
 		l.Add("  note", "not rejected: the model is learning, or on_error accepts forbidden steps")
 	}
 	if r.Duplicate {
@@ -177,16 +187,16 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 	l.Write(w, p)
 }
 
-// parseMeta reads key=value arguments.
-func parseMeta(args []string) (map[string]string, error) {
+// parsePairs reads the key=value arguments of a flag.
+func parsePairs(flag string, args []string) (map[string]string, error) {
 	meta := make(map[string]string, len(args))
 	for _, arg := range args {
 		key, value, ok := strings.Cut(arg, "=")
 		if !ok || key == "" {
-			return nil, cli.Usagef("--meta %q: write key=value", arg)
+			return nil, cli.Usagef("%s %q: write key=value", flag, arg)
 		}
 		if _, twice := meta[key]; twice {
-			return nil, cli.Usagef("--meta %q: the key %q is given twice", arg, key)
+			return nil, cli.Usagef("%s %q: the key %q is given twice", flag, arg, key)
 		}
 		meta[key] = value
 	}

@@ -18,6 +18,7 @@ func heldStepToJSON(h *spexv1.HeldStep) heldStepJSON {
 		Time:      timeJSON(h.GetTime()),
 		EventTime: timeJSON(h.GetEventTime()),
 		Until:     timeJSON(h.GetUntil()),
+		Data:      dataJSON(h.GetData()),
 	}
 }
 
@@ -52,6 +53,7 @@ func drawHeldSteps(w io.Writer, p cli.Painter, steps []heldStepJSON) {
 	t := cli.NewTable("REQUEST", "SINCE", "STEP", "WAITS FOR", "UNTIL")
 	for _, h := range steps {
 		t.Row(h.RequestID, time.Time(h.Time), showUnapplied(h.Action, h.State), strings.Join(h.WaitsFor, ", "), time.Time(h.Until))
+		addNotes(t, showData(h.Data))
 	}
 	t.Write(w, p)
 }

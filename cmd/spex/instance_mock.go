@@ -21,7 +21,7 @@ an instance with the ID, it is overwritten together with its history.`,
 		Example: "  spex instance mock order order-17 paid",
 		Args:    cli.ExactArgs("SPEC", "ID", "STATE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			pairs, err := parseMeta(meta)
+			pairs, err := parsePairs("--meta", meta)
 			if err != nil {
 				return err
 			}

@@ -22,9 +22,9 @@ func newInstanceGetCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get ID",
 		Short: "Show an instance and its history",
-		Long: `Show an instance and its kept steps, oldest first, with their conformance and the
-timeouts between them. Held and lost steps follow. The conformance of the instance is
-the worst one of its steps.
+		Long: `Show an instance and its kept steps, oldest first, with their data and conformance,
+what rules found, and the timeouts between them. Held and lost steps follow. The
+conformance of the instance is the worst one of its steps.
 
 With --history N the command shows only the last N steps, newest first, and how to
 read the steps before them.
@@ -128,6 +128,10 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 	l.Add("state", i.State)
 	l.Add("steps", i.Seq)
 	l.Add("conformance", conformanceCell(i.Conformance))
+	i.eachRuleOutcome(func(outcome string, rules cli.Cell) { l.Add(outcome, rules) })
+	for _, e := range i.Expected {
+		l.Add("expects", e.cell())
+	}
 	if i.Awaiting > 0 {
 		l.Add("awaiting", cli.Cell{Text: cli.Plural(i.Awaiting, "verdict"), Style: cli.Warn})
 	}
@@ -156,12 +160,7 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 	t := cli.NewTable("SEQ", "TIME", "ACTION", "STATE", "CONFORMANCE")
 	for _, s := range i.History {
 		t.Row(s.Seq, happened(s.EventTime, s.Time), s.Action, s.State, conformanceCell(s.Conformance))
-		if s.Explanation != "" {
-			t.Note(s.Explanation)
-		}
-		if s.TimedOut {
-			t.Note("timed out in " + s.State + ": the next step did not come in time")
-		}
+		addNotes(t, s.notes()...)
 	}
 	t.Write(w, p)
 	drawHeldSteps(w, p, i.HeldSteps)
@@ -196,5 +195,6 @@ func instanceNote(i instanceJSON) cli.Cell {
 	if i.TimedOut {
 		notes = append(notes, "timed out")
 	}
+	i.eachRuleOutcome(func(outcome string, rules cli.Cell) { notes = append(notes, outcome+": "+rules.Text) })
 	return cli.Cell{Text: strings.Join(notes, ", "), Style: cli.Warn}
 }

@@ -81,6 +81,10 @@ type stepResultJSON struct {
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed bool          `json:"allowed"`
 	Held    *heldStepJSON `json:"held"` // null unless the step waits for others, and has no `seq` yet
+
+	BrokenRules    []string          `json:"broken_rules"`    // the rules that the step broke
+	UncheckedRules []string          `json:"unchecked_rules"` // those that could not be checked
+	Findings       []ruleFindingJSON `json:"findings"`        // the details of both
 }
 
 // heldStepJSON is a step that is stored and waits for the steps that it follows from.
@@ -92,6 +96,8 @@ type heldStepJSON struct {
 	Time      jsonTime `json:"time"`      // since when it waits
 	EventTime jsonTime `json:"event_time"`
 	Until     jsonTime `json:"until"` // when it is applied without them
+
+	Data map[string]string `json:"data"` // the data of the step
 }
 
 // instanceJSON is one instance, as in instance list.
@@ -120,6 +126,11 @@ type instanceJSON struct {
 	WaitsFor     []string          `json:"waits_for"`  // the request ids that they miss
 	Lost         uint32            `json:"lost"`       // held steps that could not be applied, up to 100
 	Shard        uint32            `json:"shard"`
+
+	BrokenRules    []string          `json:"broken_rules"`    // the rules that its steps broke
+	OverdueRules   []string          `json:"overdue_rules"`   // those whose deadline it missed
+	UncheckedRules []string          `json:"unchecked_rules"` // those that could not be checked
+	Expected       []expectationJSON `json:"expected"`        // the deadlines of rules whose step has not come, up to 16, the earliest first
 }
 
 // stepJSON is one entry of a history.
@@ -137,6 +148,9 @@ type stepJSON struct {
 	RunViolation *runViolationJSON `json:"run_violation"` // only for the step that proves the violation
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed bool `json:"allowed"`
+
+	Data     map[string]string `json:"data"`     // the data of the step
+	Findings []ruleFindingJSON `json:"findings"` // what rules found at the step, and the deadlines that it opened and that passed
 }
 
 // readJSON states how fresh an answer is.
@@ -400,6 +414,7 @@ type deviationJSON struct {
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed      bool              `json:"allowed"`
 	RunViolation *runViolationJSON `json:"run_violation"` // null unless only a run proved it forbidden
+	Rule         *ruleCountsJSON   `json:"rule"`          // null unless the element is about a rule
 }
 
 // versionJSON is the answer of version. Server is null without --server.

@@ -63,7 +63,8 @@ type replayJSON struct {
 	EventsPerSecond          float64 `json:"events_per_second"` // of stored events
 
 	Conformance conformanceCountsJSON `json:"conformance"` // the stored events by conformance
-	Timeouts    int64                 `json:"timeouts"`    // events that came later than `transition_timeout` allows, by the times of the log
+	Timeouts    int64                 `json:"timeouts"`    // how often a case waited longer than `timeouts` or `transition_timeout` allow, by the times of the log
+	Rules       []replayRuleJSON      `json:"rules"`       // the rules of the specification
 }
 
 // conformanceCountsJSON counts steps by conformance.

@@ -33,7 +33,9 @@ var jsonCommands = []jsonSection{
 	{"model accept --dry-run", "look.PreviewJSON", ""},
 	{"model reject", "main.rejectedJSON", ""},
 	{"model history", "main.modelHistoryJSON", ""},
-	{"deviations", "[]main.deviationJSON", "The most frequent comes first. If there are too many distinct ones to list, standard error has the number of the other steps."},
+	{"deviations", "[]main.deviationJSON", "The most frequent comes first. If there are too many distinct ones to list, standard error has the number of the other steps.\n" +
+		"Rules follow the steps. A violated one has the `conformance` `forbidden`, the `reason` `RULE_BROKEN` or `RULE_OVERDUE`, and its violations as `count`.\n" +
+		"One that was only unchecked has an empty `conformance` and the `reason` `RULE_UNCHECKED`. The fields about the last instance describe the last finding."},
 	{"watch", "main.watchJSON", "There is one for each report or gap, **on its own line**, written immediately."},
 	{"log info", "main.logInfoJSON", ""},
 	{"replay", "main.replayJSON", ""},
@@ -79,6 +81,7 @@ var jsonObjects = []jsonSection{
 	{"Instance", "main.instanceJSON", ""},
 	{"Held step", "main.heldStepJSON", "A step that [waits for others](producers.md#name-what-a-step-follows-from)."},
 	{"Outcome", "main.outcomeJSON", "Whether a step was fine."},
+	{"Finding", "main.ruleFindingJSON", "What a rule, or the timeout of a state, found at a step."},
 	{"Consequences", "look.ConsequencesJSON", "The forbidden steps whose `origin` is one deviation. They are not listed themselves."},
 	{"Judgement", "main.judgementJSON", "Its versions are those in force when the step was stored."},
 	{"Joint judgement", "main.jointJSON", "The judgement of a deviation together with the earlier ones of all shards."},

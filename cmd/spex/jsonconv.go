@@ -82,6 +82,10 @@ func stepResultToJSON(r *spexv1.StepResponse) stepResultJSON {
 		Index:        r.GetIndex(),
 		Allowed:      r.GetAllowed(),
 		outcomeJSON:  outcomeToJSON(r),
+
+		BrokenRules:    listJSON(r.GetBrokenRules()),
+		UncheckedRules: listJSON(r.GetUncheckedRules()),
+		Findings:       cli.MapSlice(r.GetFindings(), ruleFindingToJSON),
 	}
 	if r.GetHeld() != nil {
 		held := heldStepToJSON(r.GetHeld())
@@ -91,10 +95,6 @@ func stepResultToJSON(r *spexv1.StepResponse) stepResultJSON {
 }
 
 func instanceToJSON(i *spexv1.Instance) instanceJSON {
-	meta := i.GetMeta()
-	if meta == nil {
-		meta = map[string]string{}
-	}
 	return instanceJSON{
 		Namespace:    i.GetNamespace(),
 		ID:           i.GetId(),
@@ -103,7 +103,7 @@ func instanceToJSON(i *spexv1.Instance) instanceJSON {
 		SpecVersion:  i.GetSpecVersion(),
 		State:        i.GetState(),
 		Seq:          i.GetSeq(),
-		Meta:         meta,
+		Meta:         dataJSON(i.GetMeta()),
 		CreatedAt:    timeJSON(i.GetCreatedAt()),
 		UpdatedAt:    timeJSON(i.GetUpdatedAt()),
 		OffModel:     i.GetOffModel(),
@@ -118,6 +118,11 @@ func instanceToJSON(i *spexv1.Instance) instanceJSON {
 		Shard:        i.GetShard(),
 		Conformance:  i.GetConformance(),
 		Lost:         i.GetLost(),
+
+		BrokenRules:    listJSON(i.GetBrokenRules()),
+		OverdueRules:   listJSON(i.GetOverdueRules()),
+		UncheckedRules: listJSON(i.GetUncheckedRules()),
+		Expected:       cli.MapSlice(i.GetExpected(), expectationToJSON),
 	}
 }
 
@@ -135,6 +140,8 @@ func stepToJSON(s *spexv1.Step) stepJSON {
 		Allowed:      s.GetAllowed(),
 		TimedOut:     s.GetTimedOut(),
 		outcomeJSON:  outcomeToJSON(s),
+		Data:         dataJSON(s.GetData()),
+		Findings:     cli.MapSlice(s.GetFindings(), ruleFindingToJSON),
 	}
 }
 

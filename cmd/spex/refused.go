@@ -37,6 +37,8 @@ type refusedStepJSON struct {
 	RequestID string    `json:"request_id"` // it is sent again with this id
 	Reason    string    `json:"reason"`     // such as `INSTANCE_IDENTIFIER_NOT_FOUND`
 	Message   string    `json:"message"`    // what the server said
+
+	Data map[string]string `json:"data"` // the data of the step
 }
 
 // acceptedClusterJSON names the cluster that a directory belongs to.
@@ -89,7 +91,7 @@ func refusedStepOf(s client.RefusedStep) refusedStepJSON {
 	errors.As(s.Err, &e)
 	return refusedStepJSON{
 		Time: s.Time, Namespace: s.Namespace, ID: s.ID, Operation: s.Operation, Spec: s.Spec, Action: s.Action, State: s.State,
-		RequestID: s.RequestID, Reason: strings.TrimPrefix(e.Reason.String(), "REASON_"), Message: e.Message,
+		RequestID: s.RequestID, Reason: strings.TrimPrefix(e.Reason.String(), "REASON_"), Message: e.Message, Data: dataJSON(s.Data()),
 	}
 }
 
@@ -107,6 +109,7 @@ func drawRefused(w io.Writer, p cli.Painter, steps []refusedStepJSON) {
 			step += " -> " + s.State
 		}
 		t.Row(cli.ShowSecond(s.Time), s.Namespace, s.ID, step, s.Reason)
+		addNotes(t, showData(s.Data))
 		if count[s.Reason]++; count[s.Reason] == 1 {
 			first = append(first, s)
 		}

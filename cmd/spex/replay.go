@@ -12,6 +12,8 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/logfile"
+	"github.com/spexio/spex/internal/rules/compile"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -33,6 +35,10 @@ type replayFlags struct {
 	concurrency int
 	fail        bool
 	actions     bool
+	live        bool
+	// end is the time that until names.
+	until string
+	end   time.Time
 }
 
 func newReplayCommand(a *cli.App) *cobra.Command {
@@ -46,9 +52,18 @@ times, or that of the file if the times are equal; in XES they have the order of
 The state after a step is the activity, unless --state names a column, or --actions-only
 leaves it to the specification.
 
-The summary counts the events by conformance. With a transition_timeout it also counts
-the events that came too long after the one before, by the times of the log; the time
-after the last event of a case is not checked, and the cluster does not store these timeouts.
+The summary counts the events by conformance. It also has the timeouts, and for each rule
+the cases in which it was broken, overdue or unchecked.
+
+Deadlines count by the times of the log, which ends with its latest event or at --until:
+a deadline after that is still open. The clock of the cluster never times these instances
+out. To import instances that programs will continue, give --live: their deadlines then
+count from the replay.
+
+The fields that the specification declares under data are read from the columns with their
+names (XES: attributes of the event). A field becomes metadata if rules read it as meta.NAME,
+or if its column is case:NAME (XES: an attribute of the trace). --data field=column and
+--meta field=column name other columns. An empty cell is no value.
 
 An event __initialisation__ says when its case began, and with --state in which
 state; it is not counted. Cases without one begin in the initial state of the
@@ -79,8 +94,12 @@ servers with --addr, so that the replay continues when one of them is down.
 	cmd.Flags().StringVar(&f.spec, "spec", "", "specification of the instances (required)")
 	cmd.Flags().StringVar(&f.log.Prefix, "prefix", "", "`text` before the case in the id of the instance")
 	cmd.Flags().StringArrayVar(&f.log.Meta, "meta", nil, "`column` kept as metadata of the instance, or key=column; repeatable")
+	cmd.Flags().StringArrayVar(&f.log.Data, "data", nil, "`column` kept as data of each step, or field=column; repeatable (default: the fields that the specification declares)")
+	cmd.Flags().StringVar(&f.until, "until", "", "`time` until which the log is complete, for deadlines (default: that of its latest event)")
+	cmd.Flags().BoolVar(&f.live, "live", false, "the instances go on: deadlines count from now, by the clock of the cluster")
+	cmd.MarkFlagsMutuallyExclusive("live", "until")
 	cmd.Flags().IntVar(&f.concurrency, "concurrency", 256, "cases in flight at a time")
-	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 when a step is not ok, or for a timeout that on_error rejects")
+	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 when a step is not ok, a rule is overdue, or for a timeout that on_error rejects")
 	cmd.Flags().BoolVar(&f.actions, "actions-only", false, "the log has no states: the specification says where each activity leads")
 	cmd.MarkFlagsMutuallyExclusive("actions-only", "state")
 	return cmd
@@ -95,6 +114,14 @@ func (f *replayFlags) check() error {
 	}
 	if err := spec.CheckSpecName("--spec", f.spec); err != nil {
 		return cli.Usagef("%v", err)
+	}
+	if f.until != "" {
+		var err error
+		if f.end, err = f.log.ParseTime(f.until); err != nil {
+			return cli.Usagef("--until: %v", err)
+		} else if year := f.end.Year(); year < 1678 || year > 2261 {
+			return cli.Usagef("--until must be in the years 1678 to 2261")
+		}
 	}
 	return f.log.Check()
 }
@@ -114,8 +141,17 @@ func runReplay(ctx context.Context, a *cli.App, path string, f replayFlags) erro
 		if err != nil {
 			return err
 		}
-		r := newReplayer(c, a.Namespace(), f.spec, f.concurrency)
-		r.actionsOnly, r.timeouts = f.actions, newLogTimeouts(definition)
+		if len(definition.GetRules()) > 0 { // their programs show which fields are metadata
+			if definition, err = compile.Specification(definition); err != nil {
+				return fmt.Errorf("this release of spex cannot read the rules of %q: %w", f.spec, err)
+			}
+		}
+		r := newReplayer(c, a.Namespace(), f.spec, definition, f.concurrency)
+		r.actionsOnly = f.actions
+		log.Declare(declaredFields(definition))
+		if err := r.clock.prepare(ctx, a, definition, log, path, f); err != nil {
+			return err
+		}
 		started := a.Now()
 		bar := a.StartProgress(func() string { return r.progress(a.Now().Sub(started)) })
 		runErr := r.run(ctx, log.Cases())
@@ -141,13 +177,18 @@ func reportReplay(a *cli.App, r *replayer, out replayJSON, f replayFlags, runErr
 		}
 		return runErr
 	}
-	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawReplay(w, p, out, f.spec, r.timeouts.limit > 0) }); err != nil {
+	timed := r.clock.on() && hasTimeouts(r.definition)
+	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawReplay(w, p, out, f.spec, timed) }); err != nil {
 		return err
 	}
-	noteTimeouts(a, r)
-	for _, column := range r.withoutValue(f.log.Meta) {
-		a.Warnf("no case has a value for --meta %s", column)
+	if timed {
+		r.findings.noteTimeouts(a)
 	}
+	if n := r.gone.Load(); n > 0 {
+		a.Warnf("the summary lacks the rules and timeouts of %s that the cluster has deleted or pruned: replay with another --prefix", cli.Plural(n, "case"))
+	}
+	r.clock.note(a)
+	r.warnWithoutValue(a, f.log)
 	if n := r.initDeviations.Load(); n > 0 {
 		a.Warnf("%s deviated too; they are not counted as events", cli.Plural(n, "initialisation"))
 	}
@@ -157,7 +198,9 @@ func reportReplay(a *cli.App, r *replayer, out replayJSON, f replayFlags, runErr
 		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "event"))
 	case f.fail && deviations > 0:
 		return cli.AnswerNo("%s", cli.Plural(deviations, "deviating step"))
-	case f.fail && out.Timeouts > 0 && r.timeouts.rejected:
+	case f.fail && out.violatedRules() > 0:
+		return cli.AnswerNo("%s", cli.Plural(out.violatedRules(), "violated rule"))
+	case f.fail && out.Timeouts > 0 && r.definition.GetErrorPolicy().GetTransitionTimeout() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT:
 		return cli.AnswerNo("%s", cli.Plural(out.Timeouts, "timeout"))
 	case f.fail && out.Conformance.Pending > 0:
 		return cli.AnswerNo("%s without a verdict: run the command again, or with another --prefix if the verdicts are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
@@ -166,12 +209,7 @@ func reportReplay(a *cli.App, r *replayer, out replayJSON, f replayFlags, runErr
 }
 
 func drawReplay(w io.Writer, p cli.Painter, r replayJSON, specName string, timed bool) {
-	number := func(n int64, s cli.Style) cli.Cell {
-		if n == 0 {
-			s = cli.Faint
-		}
-		return cli.Cell{Text: fmt.Sprint(n), Style: s}
-	}
+	number := countCell[int64]
 	t := cli.NewTable("REPLAYED", specName)
 	t.Right[1] = true
 	t.Row("cases", r.Cases)
@@ -189,7 +227,8 @@ func drawReplay(w io.Writer, p cli.Painter, r replayJSON, specName string, timed
 	t.Row("seconds", fmt.Sprintf("%.2f", r.Seconds))
 	t.Row("events per second", fmt.Sprintf("%.0f", r.EventsPerSecond))
 	t.Write(w, p)
-	if r.Conformance.deviating() > 0 {
+	drawReplayRules(w, p, r.Rules)
+	if r.Conformance.deviating() > 0 || r.violatedRules() > 0 {
 		cli.Printf(w, "\nSee what deviated: spex deviations --spec %s\n", specName)
 	}
 }

@@ -34,9 +34,6 @@ type tally struct {
 	ok, still, not, initDeviations int64
 	// fine, unseen, unclear and forbidden count by conformance what ok, still and not count by verdict.
 	fine, unseen, unclear, forbidden int64
-	// late describes the timeouts. untimed counts the events that lack a time to check for one.
-	late    []string
-	untimed int64
 	// forgotten counts steps whose verdict the cluster no longer keeps.
 	forgotten int64
 	pending   []*spexv1.TransitionRequest
@@ -51,10 +48,6 @@ func (r *replayer) add(t *tally) {
 	r.unseen.Add(t.unseen)
 	r.unclear.Add(t.unclear)
 	r.forbidden.Add(t.forbidden)
-	r.untimed.Add(t.untimed)
-	for _, text := range t.late {
-		r.late.add(text)
-	}
 	r.initDeviations.Add(t.initDeviations)
 	r.pending.addForgotten(t.forgotten)
 	r.pending.add(t.pending...)
@@ -75,13 +68,26 @@ func (r *replayer) playCase(ctx context.Context, c eventlog.Case) error {
 	}
 	r.add(&run.tally)
 	if err == nil {
-		return nil
+		return r.readFindings(ctx, c.ID)
 	}
 	r.errs.Add(int64(len(c.Events) - run.recorded))
-	if isTemporary(err) || ctx.Err() != nil {
+	if isTemporary(err) || errors.Is(err, client.ErrFeatureLevel) || ctx.Err() != nil {
 		return fmt.Errorf("case %q: %w", c.ID, err)
 	}
 	r.problems.add(run.problem(ctx, err))
+	return nil
+}
+
+// readFindings collects the findings about a case, if the specification can have any.
+func (r *replayer) readFindings(ctx context.Context, id string) error {
+	if !r.clock.on() && len(r.definition.GetRules()) == 0 {
+		return nil
+	}
+	if err := r.findings.read(ctx, r.client, id); errors.Is(err, client.ErrInstanceNotFound) {
+		r.gone.Add(1)
+	} else if err != nil {
+		return fmt.Errorf("case %q: read its findings: %w", id, err)
+	}
 	return nil
 }
 
@@ -133,7 +139,15 @@ func (c *caseRun) begin(ctx context.Context) error {
 	if len(c.Meta) > 0 {
 		opts = append(opts, client.WithMeta(c.Meta))
 	}
+	timed := c.replayer.clock.on()
+	if timed {
+		opts = append(opts, client.WithEventClock())
+	}
 	resp, err := c.replayer.client.Init(ctx, c.replayer.spec, c.ID, opts...)
+	if timed && errors.Is(err, client.ErrFeatureLevel) {
+		c.replayer.clock.refused.Store(true)
+		return c.begin(ctx)
+	}
 	var deviation *client.DeviationError
 	if err != nil && !errors.As(err, &deviation) {
 		return &initError{err}
@@ -158,6 +172,10 @@ func (c *caseRun) playChunk(ctx context.Context) error {
 			ToState:     e.State,
 			RequestId:   c.requestID(seq),
 			ExpectedSeq: seq,
+			Data:        e.Data.Map(),
+		}
+		if clock := &c.replayer.clock; c.recorded+i == len(c.Events)-1 && clock.on() && !clock.end.IsZero() {
+			steps[i].QuietUntil = timestamppb.New(clock.end)
 		}
 		if !e.Time.IsZero() {
 			steps[i].EventTime = timestamppb.New(e.Time)
@@ -177,7 +195,6 @@ func (c *caseRun) playChunk(ctx context.Context) error {
 			}
 			return err
 		}
-		c.checkGap(c.recorded, result.GetResponse().GetFromState())
 		c.recorded++
 		c.tally.count(result.GetResponse(), steps[i])
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"unicode"
@@ -73,6 +74,8 @@ func (c *caseRun) difference(ctx context.Context, reused bool) string {
 		return fmt.Sprintf(": the log has %q, the instance %q", event.Activity, step.GetAction())
 	case !c.replayer.actionsOnly && step.GetState() != event.State:
 		return fmt.Sprintf(": %q leads to %q in the log, and to %q in the instance", event.Activity, event.State, step.GetState())
+	case !maps.Equal(step.GetData(), event.Data.Map()):
+		return fmt.Sprintf(": %q has the data {%s} in the log, and {%s} in the instance", event.Activity, showData(event.Data.Map()), showData(step.GetData()))
 	case reused:
 		return fmt.Sprintf(": %q is the same, but --state or --actions-only was not", event.Activity)
 	}

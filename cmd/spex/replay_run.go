@@ -36,25 +36,33 @@ type replayer struct {
 	concurrency int
 	// actionsOnly means that the specification determines the state after a step.
 	actionsOnly bool
-	timeouts    logTimeouts
+	definition  *client.Specification
+	clock       logClock
+	findings    replayFindings
 
 	cases, done, events, ok, still, not, errs atomic.Int64
 	// These are the sums of the same fields of tally.
-	fine, unseen, unclear, forbidden, untimed atomic.Int64
+	fine, unseen, unclear, forbidden atomic.Int64
 	// initDeviations counts initialisations that deviate. They do not count as events.
 	initDeviations atomic.Int64
-	// metaKeys has the metadata keys for which a case had a value. While run is under way, only feed
-	// may use the map.
-	metaKeys map[string]bool
+	// gone counts the cases whose instances no longer existed when their findings were read.
+	gone atomic.Int64
+	// metaKeys and dataKeys have the keys for which the log had a value. While run is under way, only feed
+	// may use the maps.
+	metaKeys, dataKeys map[string]bool
 	// fed is set once the whole log has been read. From then on, cases is the total.
 	fed atomic.Bool
 
-	pending        pendingSteps
-	problems, late problemList
+	pending  pendingSteps
+	problems problemList
 }
 
-func newReplayer(c *client.Client, namespace, spec string, concurrency int) *replayer {
-	return &replayer{client: c, namespace: namespace, spec: spec, concurrency: concurrency, metaKeys: make(map[string]bool)}
+func newReplayer(c *client.Client, namespace, spec string, definition *client.Specification, concurrency int) *replayer {
+	r := &replayer{client: c, namespace: namespace, spec: spec, concurrency: concurrency, definition: definition, metaKeys: map[string]bool{}, dataKeys: map[string]bool{}}
+	for _, rule := range definition.GetRules() {
+		r.findings.rules = append(r.findings.rules, &replayRuleJSON{Name: rule.GetName()})
+	}
+	return r
 }
 
 // run plays all cases and asks again for pending verdicts. It returns after all its goroutines have
@@ -95,7 +103,12 @@ func (r *replayer) feed(ctx context.Context, cases iter.Seq2[eventlog.Case, erro
 		for key := range c.Meta {
 			r.metaKeys[key] = true
 		}
-		r.cases.Add(1)
+		for _, e := range c.Events {
+			for key := range e.Data.Map() {
+				r.dataKeys[key] = true
+			}
+		}
+		r.clock.see(c, r.cases.Add(1) == 1)
 		r.events.Add(int64(len(c.Events)))
 		select {
 		case queue <- c:
@@ -163,7 +176,8 @@ func (r *replayer) summary(took time.Duration) replayJSON {
 		Errors:                   r.errs.Load(),
 		Retries:                  int64(r.client.Stats().Retries),
 		Seconds:                  cli.Round3(took.Seconds()),
-		Timeouts:                 int64(len(r.late.list()) + r.late.hidden()),
+		Timeouts:                 int64(len(r.findings.timeouts.list()) + r.findings.timeouts.hidden()),
+		Rules:                    cli.MapSlice(r.findings.rules, func(r *replayRuleJSON) replayRuleJSON { return *r }),
 		Conformance:              conformanceCountsJSON{OK: r.fine.Load(), New: r.unseen.Load(), Unclear: r.unclear.Load(), Forbidden: r.forbidden.Load()},
 	}
 	out.Conformance.Pending = out.Events - out.Errors - out.Conformance.OK - out.Conformance.deviating()
@@ -191,12 +205,28 @@ func (r *replayer) progress(took time.Duration) string {
 	return line
 }
 
-// withoutValue returns the --meta flags for which no case had a value. Call it after the run.
-func (r *replayer) withoutValue(given []string) (none []string) {
-	for _, g := range given {
-		if r.cases.Load() > 0 && !r.metaKeys[logfile.MetaColumn(g).Name()] {
-			none = append(none, g)
+// warnWithoutValue names the columns and declared fields for which the log had no value. Call it after the run.
+func (r *replayer) warnWithoutValue(a *cli.App, f logfile.Flags) {
+	if r.cases.Load() == 0 {
+		return
+	}
+	for _, given := range f.Meta {
+		if !r.metaKeys[logfile.MetaColumn(given).Name()] {
+			a.Warnf("no case has a value for --meta %s", given)
 		}
 	}
-	return none
+	for _, given := range f.Data {
+		if !r.dataKeys[logfile.MetaColumn(given).Name()] {
+			a.Warnf("no event has a value for --data %s", given)
+		}
+	}
+	for _, field := range declaredFields(r.definition) {
+		flag := "--data"
+		if field.OfCase {
+			flag = "--meta"
+		}
+		if !r.metaKeys[field.Name] && !r.dataKeys[field.Name] {
+			a.Warnf("the log has no value for the field %q: name its column with %s %s=COLUMN", field.Name, flag, field.Name)
+		}
+	}
 }

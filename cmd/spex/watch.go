@@ -18,8 +18,9 @@ import (
 )
 
 const watchLong = `Stream the reports of all shards while things happen: deviations, timeouts, lost steps,
-prunes, and changes in the life of instances and models. A step is shown with its event
-time, its conformance and the explanation.
+findings of rules, prunes, and changes in the life of instances and models. A step is shown
+with its event time, its conformance, the explanation and its data. A report "withdrawn"
+takes back a timeout or an overdue rule: the step arrived late, but happened in time.
 
 Every report arrives at least once, in order for each shard. When a server goes away,
 the watch continues at the same place with another address of --addr. With -o json
@@ -200,13 +201,16 @@ type watchJSON struct {
 	Mode          *string           `json:"mode"`           // for `model_mode`, the new mode of the shard; each shard reports it
 	ModeRevision  uint64            `json:"mode_revision"`
 	Deadline      jsonTime          `json:"deadline"`      // for a timeout or prune, the deadline that passed
-	Rejected      bool              `json:"rejected"`      // the error policy rejects the timeout or run violation
+	Rejected      bool              `json:"rejected"`      // the error policy rejects the timeout, run violation or finding
 	RunViolation  *runViolationJSON `json:"run_violation"` // for `run_violation`
 	Joint         *jointJSON        `json:"joint"`         // for `joint_deviation`
 	Gap           *gapJSON          `json:"gap"`           // for `gap`: reports of the shard that are gone
 	Cursor        string            `json:"cursor"`        // the `--from` that continues here; a gap and a few lines may come again
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed bool `json:"allowed"`
+
+	Finding *ruleFindingJSON  `json:"finding"` // for the kinds of rules, `withdrawn`, and the timeout of a state
+	Data    map[string]string `json:"data"`    // the data of the step
 }
 
 // gapJSON states which reports of a shard are missing because the cluster no longer has them.
@@ -226,6 +230,10 @@ func reportToEvent(r client.Report) watchJSON {
 		Deadline: timeJSON(r.GetDeadline()), Rejected: r.GetRejected(), RunViolation: runViolationToJSON(r.GetRunViolation()),
 		Joint: jointToJSON(r.GetJoint()), Cursor: r.Cursor,
 		outcomeJSON: outcomeToJSON(r), Allowed: r.GetAllowed(), AlsoDeviation: r.GetAlsoDeviation(), EventTime: timeJSON(r.GetEventTime()),
+		Data: dataJSON(r.GetData()),
+	}
+	if f := r.GetFinding(); f != nil {
+		out.Finding = new(ruleFindingToJSON(f))
 	}
 	if t := r.GetTransition(); t != nil {
 		j := transitionToJSON(t)
@@ -253,7 +261,7 @@ func writeEvent(a *cli.App, e watchJSON) error {
 func writeGap(a *cli.App, gap *client.GapError, cursor string) error {
 	for _, g := range gap.Gaps {
 		if a.Options.Output == cli.OutputJSON {
-			e := watchJSON{Kind: "gap", Shard: g.GetShard(), Cursor: cursor, Gap: &gapJSON{
+			e := watchJSON{Kind: "gap", Shard: g.GetShard(), Cursor: cursor, Data: dataJSON(nil), Gap: &gapJSON{
 				AfterID: g.GetAfterId(), ThroughID: g.GetThroughId(), Kinds: cli.MapSlice(g.GetKinds(), kindName),
 			}}
 			if err := cli.WriteJSONLine(a.Stdout, e); err != nil {

@@ -74,9 +74,14 @@ func (c modelChanges) seen(e watchJSON) bool {
 
 // drawEvent writes a report as text: one line, and the explanation below it.
 func drawEvent(w io.Writer, p cli.Painter, e watchJSON) {
+	if e.Finding != nil && !e.Finding.Deadline.time().IsZero() {
+		e.EventTime = jsonTime{} // it is that of the step that opened the deadline
+	}
 	what := e.State
 	style := cli.Faint
 	switch {
+	case e.Finding != nil && e.Kind != "timeout":
+		what, style = e.Finding.describe()
 	case e.Conformance != "":
 		what, style = e.describeStep(), conformanceCell(e.Conformance).Style
 	case e.Kind == "timeout":
@@ -102,7 +107,7 @@ func drawEvent(w io.Writer, p cli.Painter, e watchJSON) {
 		between = "\n" + indent
 	}
 	cli.Printf(w, "%s  %s  %s  %s%s%s\n", begin, p.Paint(cli.Faint, place), p.Paint(style, kind), about, between, what)
-	for _, note := range []string{e.Explanation, showArrival(e.EventTime, e.Time)} {
+	for _, note := range []string{e.Explanation, showData(e.Data), showArrival(e.EventTime, e.Time)} {
 		if note == "" {
 			continue
 		}

@@ -17,6 +17,8 @@ const (
 	maxIdle = 10_000_000
 	// These are about the bytes that an event and a case need besides their names.
 	eventBytes, caseBytes = 40, 160
+	// dataBytes is the same for the data of an event.
+	dataBytes = 24
 )
 
 // budget bounds the memory for what has to be kept while a log is read.

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/spec"
 )
 
@@ -32,7 +33,7 @@ type tableSource struct {
 	rivals []rival
 	// These are the positions of the columns in a record, or -1. more has those of Options.MoreActivity.
 	caseAt, activityAt, timeAt, clockAt, stateAt int
-	metaAt, more, whereAt                        []int
+	metaAt, dataAt, more, whereAt                []int
 	// lifeAt is the column of the lifecycle, or -1.
 	lifeAt int
 	life   lifecycles
@@ -46,6 +47,8 @@ type tableSource struct {
 	byCase map[string]int
 	cases  []tableCase
 	events pages[tableEvent]
+	// data has the data of each of events, if there are such columns.
+	data pages[rules.Data]
 	// inOrder means that the file has the events of each case in order, in one direction or the other.
 	inOrder bool
 	// ties are events with the time of the event before them, and another activity.
@@ -142,7 +145,7 @@ func (s *tableSource) locate(line int, rows [][]string) error {
 	maybe := s.guessColumns(rows)
 	s.clockName = orDefault(l.opts.ClockColumn, s.clockName)
 	s.metaAt, s.more = make([]int, len(l.opts.Meta)), make([]int, len(l.opts.MoreActivity))
-	s.whereAt = make([]int, len(l.opts.Where))
+	s.whereAt, s.dataAt = make([]int, len(l.opts.Where)), make([]int, len(l.opts.Data))
 	type wanted struct {
 		role, name string
 		at         *int
@@ -162,6 +165,9 @@ func (s *tableSource) locate(line int, rows [][]string) error {
 	}
 	for i, m := range l.opts.Meta {
 		columns = append(columns, wanted{"meta", m.Column, &s.metaAt[i]})
+	}
+	for i, m := range l.opts.Data {
+		columns = append(columns, wanted{"data", m.Column, &s.dataAt[i]})
 	}
 	for _, c := range columns {
 		if *c.at = -1; c.name == "" {
@@ -203,6 +209,7 @@ func (s *tableSource) next() ([]string, int, error) {
 
 // run reads the whole table. Then it yields the cases, and frees the memory of each.
 func (s *tableSource) run(yield func(Case) bool) error {
+	s.log.notation.times = s.times
 	for {
 		row, line, err := s.next()
 		if errors.Is(err, io.EOF) {
@@ -229,6 +236,7 @@ func (s *tableSource) run(yield func(Case) bool) error {
 	if err := s.checkRivals(); err != nil {
 		return err
 	}
+	s.log.notation.forms = s.times.can
 	s.times.note(&s.log.notes)
 	read := 0
 	defer func() {
@@ -344,6 +352,11 @@ func (s *tableSource) add(row []string, line int) error {
 	}
 	if s.lifeAt >= 0 && !s.life.keep(a, s.cell(row, s.lifeAt)) {
 		return nil
+	}
+	if len(s.dataAt) > 0 {
+		if err := s.keepData(row, line); err != nil {
+			return err
+		}
 	}
 	c.events++
 	s.events.add(tableEvent{moment: at, line: uint32(line), activity: a, state: st, of: uint32(n)})

@@ -48,7 +48,7 @@ type MissingColumnError struct {
 	File string
 	// Line is the line of the header or the element.
 	Line int
-	// Role is what the column is for: case, activity, timestamp, state, where or meta.
+	// Role is what the column is for: case, activity, timestamp, state, where, meta or data.
 	Role string
 	// Column is the missing name.
 	Column string
@@ -70,7 +70,7 @@ func (e *MissingColumnError) Error() string {
 		have += ", and it may be " + quoted(e.Maybe)
 	}
 	use := "the " + e.Role
-	if e.Role == "where" || e.Role == "meta" {
+	if e.Role == "where" || e.Role == "meta" || e.Role == "data" {
 		use = "--" + e.Role
 	}
 	text := fmt.Sprintf("%sno column %q for %s; %s: name the right one with --%s", place(e.File, e.Line), e.Column, use, have, e.Role)

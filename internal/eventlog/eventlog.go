@@ -21,7 +21,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/internal/textin"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -37,6 +39,8 @@ type Event struct {
 	Time time.Time
 	// Line is the line of the file at which the event begins, from 1.
 	Line int
+	// Data has the values that the event has for Options.Data and for the fields of Log.Declare.
+	Data rules.Data
 }
 
 // Case is one case with its events.
@@ -125,6 +129,8 @@ type Options struct {
 	// TimeZone is the zone of timestamps that name none; nil is UTC.
 	TimeZone *time.Location
 	Meta     []Meta
+	// Data names the columns, or attributes of events, for Event.Data.
+	Data []Meta
 	// Lifecycle chooses events by their column or attribute DefaultLifecycle; empty means all.
 	Lifecycle Lifecycle
 	// Encoding names the encoding of the text, for example "windows-1250". Empty detects UTF-8, UTF-16
@@ -168,6 +174,10 @@ type Log struct {
 	// period is nil unless the cases are selected by time.
 	period *period
 	used   bool
+	// types has those of the declared fields.
+	types    map[string]typesv1.DataType
+	notation notation
+	latest   time.Time
 }
 
 // source reads one format. run yields cases until yield returns false or there are no
@@ -175,6 +185,24 @@ type Log struct {
 type source interface {
 	run(yield func(Case) bool) error
 	columns() Columns
+	// wantData and wantMeta add a column to the options, unless it is known to be missing. wantMeta then returns false.
+	wantData(Meta)
+	wantMeta(Meta) bool
+}
+
+// Latest returns the latest time of the events that were read so far, selected or not; zero if there is none.
+func (l *Log) Latest() time.Time { return l.latest }
+
+// Streamed reports whether Cases may yield a case before it has read the whole log.
+func (l *Log) Streamed() bool {
+	_, is := l.src.(*xesSource)
+	return is
+}
+
+func (l *Log) sawTime(t time.Time) {
+	if t.After(l.latest) {
+		l.latest = t
+	}
 }
 
 // Columns returns the columns that are read, with the defaults filled in.
@@ -271,7 +299,7 @@ func (l *Log) meta(line int, values []string) (map[string]string, error) {
 		}
 		out[l.opts.Meta[i].Name()] = v
 	}
-	if err := spec.CheckMeta(out); err != nil {
+	if err := spec.CheckMeta(l.convert(out)); err != nil {
 		return nil, l.fail(line, err, "the values cannot be kept with the instance", "")
 	}
 	return out, nil

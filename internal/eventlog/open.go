@@ -41,6 +41,7 @@ func New(r io.Reader, name string, opts Options) (*Log, error) {
 		return nil, fmt.Errorf("event log: the numbers of cases to skip and to read cannot be negative")
 	}
 	l := &Log{name: name, opts: opts, budget: newBudget(r)}
+	l.notation.times = timeColumn{format: opts.TimeFormat, zone: opts.TimeZone}
 	l.takePeriod()
 	if err := l.open(r); err != nil {
 		return nil, errors.Join(err, l.Close())

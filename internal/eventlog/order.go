@@ -90,6 +90,7 @@ func (s *tableSource) sortByCase(form forms) (*byCase, error) {
 		if !e.missing() && (int64(e.clock) < first || int64(e.clock) >= last) && s.cases[e.of].id != "" {
 			return nil, s.log.fail(int(e.line), nil, fmt.Sprintf("%s is outside the years 1 to 9999", s.cols.Timestamp), "")
 		}
+		s.log.sawTime(e.time())
 		b.events[b.ends[e.of]] = i
 		b.ends[e.of]++
 	}
@@ -199,6 +200,9 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 			s.repeated.add(int(e.line))
 		}
 		out.Events[i] = Event{Case: c.id, Activity: s.names.all[e.activity], State: s.names.all[e.state], Time: e.time(), Line: int(e.line)}
+		if len(s.dataAt) > 0 {
+			out.Events[i].Data = s.log.converted(*s.data.at(at))
+		}
 	}
 	return out, nil
 }

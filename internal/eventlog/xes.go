@@ -109,6 +109,9 @@ func (s *xesSource) flush(yield func(Case) bool) bool {
 		}
 	}
 	s.ahead, s.aheadEvents = s.ahead[:0], 0
+	if s.strays.n == 0 { // these stay in memory
+		s.log.budget.spent, s.dataSpent = s.log.budget.spent-s.dataSpent, 0
+	}
 	return true
 }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/spexio/spex/internal/rules"
 )
 
 // xesEvent is an event in a compact form, since a trace may have millions.
@@ -14,6 +16,7 @@ type xesEvent struct {
 	nsec            uint32
 	line            uint32
 	activity, state uint32
+	data            rules.Data
 }
 
 // time returns the time of the event; it is zero if there is none.
@@ -41,8 +44,10 @@ type xesEvents struct {
 	// traces names its case at caseAt, or behind it.
 	values                          xesValues
 	timeAt, stateAt, lifeAt, caseAt int
-	// whereAt is the place of the first attribute of Options.Where.
-	whereAt int
+	// whereAt is the place of the first attribute of Options.Where, and dataAt that of Options.Data.
+	whereAt, dataAt int
+	// dataSpent is what the data of the events that were not returned yet takes of the budget.
+	dataSpent int64
 
 	names  nameTable
 	events pages[xesEvent]
@@ -68,6 +73,10 @@ func (x *xesEvents) prepare() {
 	keys = append(keys, x.cols.Timestamp, DefaultLifecycle, "case:"+x.cols.Case, x.cols.Case, x.cols.State)
 	x.whereAt = len(keys)
 	for _, m := range x.log.opts.Where {
+		keys = append(keys, m.Column)
+	}
+	x.dataAt = len(keys)
+	for _, m := range x.log.opts.Data {
 		keys = append(keys, m.Column)
 	}
 	x.values.want(keys...)
@@ -169,6 +178,21 @@ func (x *xesEvents) keep(line int) error {
 			x.life.repeats++
 		}
 	}
+	return x.add(e)
+}
+
+// add adds the event that was read last to the current case, with its data.
+func (x *xesEvents) add(e xesEvent) error {
+	if len(x.log.opts.Data) > 0 {
+		data, err := x.log.data(int(e.line), func(i int) string {
+			text, _ := x.values.get(x.dataAt + i)
+			return text
+		})
+		if err != nil {
+			return err
+		}
+		e.data, x.dataSpent = x.log.converted(data), x.dataSpent+int64(len(data))
+	}
 	x.events.add(e)
 	return nil
 }
@@ -199,6 +223,7 @@ func (x *xesEvents) setTime(e *xesEvent) error {
 	if err != nil {
 		return x.log.fail(int(e.line), err, x.cols.Timestamp, "")
 	}
+	x.log.sawTime(t)
 	e.sec, e.nsec = t.Unix(), uint32(t.Nanosecond())+1
 	return nil
 }
@@ -215,7 +240,7 @@ func (x *xesEvents) list(id string) []Event {
 	out := make([]Event, x.events.n)
 	for i := range out {
 		e := x.events.at(uint32(i))
-		out[i] = Event{Case: id, Activity: x.names.all[e.activity], State: x.names.all[e.state], Time: e.time(), Line: int(e.line)}
+		out[i] = Event{Case: id, Activity: x.names.all[e.activity], State: x.names.all[e.state], Time: e.time(), Line: int(e.line), Data: e.data}
 	}
 	return out
 }

@@ -49,6 +49,8 @@ type Flags struct {
 	// metadata, each as COLUMN or KEY=COLUMN.
 	Prefix string
 	Meta   []string
+	// Data is like Meta, for the data of steps.
+	Data []string
 }
 
 // Register adds the flags to a command.
@@ -122,7 +124,10 @@ func (f *Flags) Open(a *cli.App, path string) (*eventlog.Log, error) {
 		MaxCases:  f.maxCases,
 		Prefix:    f.Prefix,
 	}
-	if opts.Meta, err = f.metaColumns(); err != nil {
+	if opts.Meta, err = namedColumns("--meta", f.Meta); err != nil {
+		return nil, err
+	}
+	if opts.Data, err = namedColumns("--data", f.Data); err != nil {
 		return nil, err
 	}
 	if opts.Lifecycle, err = eventlog.ParseLifecycle(f.lifecycle); err != nil {
@@ -171,6 +176,15 @@ func (f *Flags) setTimes(opts *eventlog.Options) (err error) {
 		return cli.Usagef("--time-zone %q is not known: give a name such as Europe/Berlin, or an offset such as +01:00", f.timeZone)
 	}
 	return nil
+}
+
+// ParseTime reads the time of another flag, in the zone of --time-zone.
+func (f *Flags) ParseTime(text string) (time.Time, error) {
+	var opts eventlog.Options
+	if err := f.setTimes(&opts); err != nil {
+		return time.Time{}, err
+	}
+	return eventlog.ParseTime(text, opts.TimeZone)
 }
 
 // setSelection sets the options that select cases and rows.

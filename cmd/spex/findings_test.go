@@ -1,0 +1,138 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/eventlog"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+const tabSpec = `
+model: specification
+transitions:
+  - {from: open, action: book, to: open}
+  - {from: open, action: settle, to: settled}
+data: {amount: number, credit: number}
+rules:
+  - {name: covered, action: book, require: sum.book.amount + data.amount <= meta.credit}
+  - {name: settled-soon, action: book, expect: [settle], within: 2d}
+`
+
+// presentSession returns a session with a server, whose commands have about the time of that server.
+func presentSession(t *testing.T) session {
+	t.Chdir(t.TempDir())
+	sh, _ := devShell(t, &devOptions{nodes: 1, shards: 1, dataDir: "data", httpHost: "127.0.0.1"})
+	sh.ticks.Store(2 * time.Now().Unix())
+	return session{t, sh}
+}
+
+func TestCommandsShowRules(t *testing.T) {
+	sh := presentSession(t).sh
+	for name, test := range map[string]func(session){"steps": ruleSession, "replay": replayRulesSession, "end of a log": logEndSession} {
+		t.Run(name, func(t *testing.T) {
+			s := session{t, sh}
+			sh.env["SPEX_NAMESPACE"] = name
+			s.write("tab.yaml", "name: tab"+tabSpec)
+			s.says("spec apply tab.yaml", 0)
+			test(s)
+		})
+	}
+}
+
+func ruleSession(s session) {
+	s.says("instance init tab u --meta credit=100", 0)
+	s.says("deviations -o json", 0, "[]")
+	s.says("instance transition u book --data amount", 2, `--data "amount": write key=value`)
+	s.says("instance transition u book --data amount=60,00", 0, "ok, with 1 unchecked rule", "Write a number like")
+	s.says("deviations --fail-on-deviation", 0, "covered 0 1 0", `"60,00"`, "!settled-soon")
+	s.says("instance init tab t --meta credit=100", 0)
+	s.says("instance transition t book --data amount=60 --after first", 0, "held")
+	s.says("instance get t", 0, "amount=60")
+	s.says("instance transition t book --data amount=50 --data 'note=by phone' --request-id first", 0, "t ok")
+	s.says("instance transition t book --data amount=1", 1, "forbidden", "110 + 1 <= 100 is false")
+	s.says("instance transition t book --data amount=1 -o json", 1, `"broken_rules": [ "covered" ]`, `"values": [ "111", "1", "100" ]`)
+	s.says("instance get t", 0, "broken covered", "a step for settled-soon by", `amount=50 note="by phone"`, "50 + 60 <= 100 is false")
+	s.says("instance list", 0, "broken: covered", "unchecked: covered")
+	s.says("deviations --fail-on-deviation --since 1h", 1, "covered 3 1 1", "111 + 1", "1 violated rule", "!No deviations")
+	s.says("deviations -o json", 0, `"reason": "RULE_BROKEN"`, `"count": 3`, `"last_instance": "t"`, `"name": "covered"`)
+	s.says("watch --from oldest --kind rule_broken,rule_unchecked --limit 2", 0, "rule_unchecked tab u#2", "rule_broken tab t#3 covered at book", "amount=60")
+	s.says("watch --from oldest --kind rule_broken --limit 1 -o json", 0, `"data":{"amount":"60"}`, `"rule":"covered"`)
+	s.sh.ticks.Add(4 * 3600)
+	s.says("deviations --fail-on-deviation --since 1h", 0, "No deviations")
+}
+
+func replayRulesSession(s session) {
+	const replay = "replay log.csv --spec tab --actions-only --fail-on-deviation "
+	s.write("log.csv", `case,activity,time,net,credit
+exact,book,2015-03-01,0.10,0.3
+exact,book,2015-03-02,0.20,
+exact,settle,2015-03-03,,
+late,book,2015-03-01,1,5
+late,settle,2015-03-04,,
+never,book,2015-03-01,1,5
+open,book,2015-03-02,6,5
+`)
+	for range 2 {
+		s.says(replay+"--data amount=net", 1, "forbidden 1", "covered 1 0 0", "settled-soon 0 2 0", "until 2015-03-04", "!warning")
+	}
+	s.says("instance get never", 0, "overdue settled-soon", `"settle" did not come within`)
+	s.says(replay+"--data amount=net --until 2015-03-05 -o json", 1, `"overdue": 3`)
+	s.says(replay+"--data amount=credit", 3, "{amount=0.3} in the log, and {amount=0.10}")
+	s.says(replay+"--prefix a", 1, "covered 0 0 4", "--data amount=COLUMN", "1 violated rule")
+	s.says(replay+"--prefix b --live", 0, "settled-soon 0 0 0")
+	s.says(replay+"--until soon", 2, "--until")
+	for name, settings := range map[string]string{"by-state": "model: specification\ntimeouts: {open: 36h}", "learned": "transition_timeout: 2d"} {
+		s.write("tab.yaml", "name: "+name+strings.Replace(tabSpec[:strings.Index(tabSpec, "data:")], "model: specification", settings, 1))
+		s.says("spec apply tab.yaml", 0)
+	}
+	s.says(replay+"--prefix c --spec by-state", 1, "timeouts 4")
+	s.write("log.csv", "case,activity,time\nidle,__initialisation__,2015-03-01\nidle,settle,2015-03-04\n")
+	s.says(replay+"--spec learned", 1, "timeouts 1")
+}
+
+// A later export has a step that the first one lacked.
+func logEndSession(s session) {
+	event := func(action, day string) string {
+		return `<event><string key="concept:name" value="` + action + `"/><date key="time:timestamp" value="2015-03-` + day + `T00:00:00Z"/></event>`
+	}
+	first, rest := "<log><trace>"+event("book", "01"), "</trace><trace>"+event("settle", "09")+"</trace></log>"
+	s.write("log.xes", first+rest)
+	s.says("replay log.xes --spec tab --actions-only --fail-on-deviation", 1, "settled-soon 0 1 0")
+	s.says("deviations --fail-on-deviation", 1, "settled-soon 1 0 0")
+	s.write("log.xes", first+event("settle", "02")+rest)
+	s.says("replay log.xes --spec tab --actions-only --fail-on-deviation", 0, "settled-soon 0 0 0")
+	s.says("deviations --fail-on-deviation", 0, "!settled-soon")
+	s.says("watch --from oldest --kind rule_overdue,withdrawn --limit 2", 0, "settled-soon, due 2015-03-03", "settled-soon was met in time")
+}
+
+func TestReplayOnAClusterWithoutEventClocks(t *testing.T) {
+	t.Chdir(t.TempDir())
+	s := session{t, newShell(startFake(t))}
+	s.apply("timed", "transition_timeout: 2d")
+	s.write("log.csv", "case,activity,time,to\nc,grant,2015-03-01,granted\n")
+	s.says("replay log.csv --spec timed --state to", 0, "ok 1", "deadlines were not checked", "!timeouts")
+	s.says("replay log.csv --spec timed --state to --data time --prefix a", 3, "upgrade all nodes")
+}
+
+// The first cases of a large XES file are played before its last ones are read.
+func TestEndOfAnXESFileIsKnownBeforeItsCases(t *testing.T) {
+	t.Chdir(t.TempDir())
+	session{T: t}.write("log.xes", `<log><trace><event><string key="concept:name" value="a"/><date key="time:timestamp" value="2015-03-01T00:00:00Z"/></event></trace></log>`)
+	log, err := eventlog.Open("log.xes", eventlog.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	for now, want := range map[int]int{2020: 2015, 2010: 2010} { // no log ends in the future
+		var c logClock
+		a := &cli.App{Now: func() time.Time { return time.Date(now, 1, 1, 0, 0, 0, 0, time.UTC) }}
+		err := c.prepare(t.Context(), a, &client.Specification{Timeouts: []*typesv1.StateTimeout{{}}}, log, "log.xes", replayFlags{})
+		if c.see(eventlog.Case{}, true); err != nil || c.end.Year() != want {
+			t.Errorf("in %d the log ends at %v, %v", now, c.end, err)
+		}
+	}
+}

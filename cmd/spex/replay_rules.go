@@ -1,0 +1,163 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/eventlog"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// replayRuleJSON is what a rule found in the cases of a replay.
+type replayRuleJSON struct {
+	Name      string `json:"name"`      // the name of the rule
+	Broken    int64  `json:"broken"`    // cases in which a step broke it
+	Overdue   int64  `json:"overdue"`   // cases that missed its deadline
+	Unchecked int64  `json:"unchecked"` // cases in which it could not be checked
+	// violation and gap explain one finding each.
+	violation, gap string
+}
+
+// declaredFields returns the fields of a compiled specification, and where its rules look for them.
+func declaredFields(s *typesv1.Specification) []eventlog.Field {
+	ofCase, ofEvent := map[string]bool{}, map[string]bool{}
+	for _, r := range s.GetRules() {
+		for _, in := range r.GetProgram() {
+			if in.GetOp() == "meta" {
+				ofCase[in.GetField()] = true
+			} else {
+				ofEvent[in.GetField()] = true
+			}
+		}
+		for _, name := range r.GetPer() {
+			ofEvent[name] = true
+		}
+	}
+	return cli.MapSlice(s.GetData(), func(f *typesv1.DataField) eventlog.Field {
+		return eventlog.Field{Name: f.GetName(), Type: f.GetType(), OfCase: ofCase[f.GetName()], OfEvent: ofEvent[f.GetName()] || !ofCase[f.GetName()]}
+	})
+}
+
+// replayFindings collects what rules and timeouts found.
+type replayFindings struct {
+	timeouts problemList
+
+	mu    sync.Mutex // guards the fields below while cases are played
+	rules []*replayRuleJSON
+	// cut counts the cases whose history lacks their first steps.
+	cut int
+}
+
+func (f *replayFindings) ruleLocked(name string) *replayRuleJSON {
+	i := slices.IndexFunc(f.rules, func(r *replayRuleJSON) bool { return r.Name == name })
+	if i < 0 { // an earlier replay began the instance with another version
+		i, f.rules = len(f.rules), append(f.rules, &replayRuleJSON{Name: name})
+	}
+	return f.rules[i]
+}
+
+// read adds the findings about a case that was played. Responses do not have them all: a missed deadline belongs to the
+// step that opened it.
+func (f *replayFindings) read(ctx context.Context, c *client.Client, id string) error {
+	for token := ""; ; {
+		page, err := c.HistoryPage(ctx, id, token, client.PageSize(client.MaxPage))
+		if err != nil {
+			return err
+		}
+		if token == "" {
+			f.addInstance(page.GetInstance(), page.GetFirstKeptSeq() > 1)
+		}
+		for _, step := range page.GetSteps() {
+			for _, found := range step.GetFindings() {
+				f.add(found)
+			}
+		}
+		if token = page.GetNextPageToken(); token == "" {
+			return nil
+		}
+	}
+}
+
+func (f *replayFindings) addInstance(in *client.Instance, cut bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, name := range in.GetBrokenRules() {
+		f.ruleLocked(name).Broken++
+	}
+	for _, name := range in.GetOverdueRules() {
+		f.ruleLocked(name).Overdue++
+	}
+	for _, name := range in.GetUncheckedRules() {
+		f.ruleLocked(name).Unchecked++
+	}
+	if cut {
+		f.cut++
+	}
+}
+
+func (f *replayFindings) add(found *client.Finding) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	why := found.GetExplanation()
+	keep := func(example *string) { *example = min(cmp.Or(*example, why), why) } // the same one in every run
+	switch {
+	case found.GetWithdrawn():
+	case found.GetKind() == client.ReportTimeout:
+		f.timeouts.add("timeout: " + why)
+	case found.GetKind() == client.ReportRuleUnchecked:
+		keep(&f.ruleLocked(found.GetRule()).gap)
+	default:
+		keep(&f.ruleLocked(found.GetRule()).violation)
+	}
+}
+
+// noteTimeouts names the first timeouts.
+func (f *replayFindings) noteTimeouts(a *cli.App) {
+	for _, text := range f.timeouts.list() {
+		a.Notef("%s", text)
+	}
+	if hidden := f.timeouts.hidden(); hidden > 0 {
+		a.Notef("... and %s", cli.Plural(hidden, "more timeout"))
+	}
+	if f.cut > 0 {
+		a.Warnf("the summary lacks the timeouts early in %s with more steps than history_limit: see 'spex watch --from oldest --kind timeout'", cli.Plural(f.cut, "case"))
+	}
+}
+
+// violatedRules returns how many rules were broken or overdue.
+func (r replayJSON) violatedRules() (n int) {
+	for _, rule := range r.Rules {
+		if rule.Broken+rule.Overdue > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// countCell shows a count, faintly if it is 0.
+func countCell[N int64 | uint64](n N, s cli.Style) cli.Cell {
+	if n == 0 {
+		s = cli.Faint
+	}
+	return cli.Cell{Text: fmt.Sprint(n), Style: s}
+}
+
+func drawReplayRules(w io.Writer, p cli.Painter, rules []replayRuleJSON) {
+	if len(rules) == 0 {
+		return
+	}
+	t := cli.NewTable("CASES BY RULE", "BROKEN", "OVERDUE", "UNCHECKED")
+	t.Fit, t.Right[1], t.Right[2], t.Right[3] = p.Width, true, true, true
+	for _, r := range rules {
+		t.Row(r.Name, countCell(r.Broken, cli.Bad), countCell(r.Overdue, cli.Bad), countCell(r.Unchecked, cli.Warn))
+		addNotes(t, r.violation, r.gap)
+	}
+	cli.Println(w, "")
+	t.Write(w, p)
+}
