@@ -393,7 +393,9 @@ func (f *fakeCluster) GetStatus(_ context.Context, req *spexv1.GetStatusRequest)
 const fakeLevel = 3
 
 func (f *fakeCluster) GetVersion(context.Context, *spexv1.GetVersionRequest) (*spexv1.GetVersionResponse, error) {
-	return &spexv1.GetVersionResponse{Version: "v9.8.7", FeatureLevel: fakeLevel, GoVersion: "go1.26.0"}, nil
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return &spexv1.GetVersionResponse{Version: "v9.8.7", FeatureLevel: max(f.level, fakeLevel), GoVersion: "go1.26.0"}, nil
 }
 
 // healthyStatus is a cluster of three nodes and two shards.

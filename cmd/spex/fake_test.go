@@ -45,6 +45,8 @@ type fakeCluster struct {
 	requests map[string]*spexv1.StepResponse
 	// upgraded is set when somebody has finished an upgrade.
 	upgraded bool
+	// level replaces fakeLevel in GetVersion if it is higher.
+	level uint32
 	// batches counts TransitionBatch calls, served or not.
 	batches int
 	// refuseBatch, when set, may fail the n-th TransitionBatch (from 1) as a whole.

@@ -204,6 +204,8 @@ func (f *fakeCluster) command(t *testing.T, name string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch name {
+	case "knows-rules":
+		f.level = 6
 	case "lose-n3":
 		s := healthyStatus()
 		s.Nodes[2].Gossip, s.Nodes[2].Reachable = "dead", false
