@@ -283,6 +283,11 @@ func (r *restorer) distributeFile(ctx context.Context, s Store, name string, f F
 			r.sent.instances += one.instances
 			r.mu.Unlock()
 			to := r.of(i.head.GetKey())
+			for _, e := range i.head.GetEarlier() { // they explain the steps before a migration
+				if err := to.need(ctx, fsm.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: e.GetVersion()}); err != nil {
+					return err
+				}
+			}
 			return errors.Join(to.need(ctx, key), to.add(ctx, i.records))
 		}, func(rec *statev1.Record) error {
 			switch kind := rec.GetKind().(type) {

@@ -49,6 +49,12 @@ func (r *replica) serve(ctx context.Context, req *peerv1.ForwardRequest) (*peerv
 	case *peerv1.ForwardRequest_DeleteMatching:
 		resp, err := r.serveDeleteMatching(ctx, req.GetPrincipal(), kind.DeleteMatching)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_DeleteMatching{DeleteMatching: resp}}, err
+	case *peerv1.ForwardRequest_Trial:
+		resp, err := r.serveTrial(ctx, kind.Trial)
+		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Trial{Trial: resp}}, err
+	case *peerv1.ForwardRequest_Migrate:
+		resp, err := r.serveMigrate(ctx, req.GetPrincipal(), kind.Migrate)
+		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Migrate{Migrate: resp}}, err
 	}
 	return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a request of an unknown kind was forwarded: the nodes run different releases")
 }

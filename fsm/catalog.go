@@ -136,6 +136,8 @@ func (c *Catalog) applyCommand(cmd *statev1.Command) Result {
 		return c.applyKeepNote(kind.KeepNote)
 	case *statev1.Command_Erase:
 		return c.applyErase(kind.Erase)
+	case *statev1.Command_BeginMigration:
+		return c.done(kind.BeginMigration.GetVersion(), true)
 	}
 	if res, ok := c.placementCommand(cmd); ok {
 		return res
@@ -151,7 +153,7 @@ func (c *Catalog) supports(cmd *statev1.Command) bool {
 		*statev1.Command_AcceptDeviations, *statev1.Command_RejectDeviations, *statev1.Command_WithdrawAcceptances,
 		*statev1.Command_ChangeSettings, *statev1.Command_RetireSpecification,
 		*statev1.Command_RaiseFeatureLevel, *statev1.Command_IntroduceSpecification, *statev1.Command_FinishSeal,
-		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote, *statev1.Command_Erase,
+		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote, *statev1.Command_Erase, *statev1.Command_BeginMigration,
 		*statev1.Command_BeginRestore, *statev1.Command_EndRestore, *statev1.Command_RestoreRecords, *statev1.Command_RecordBackup,
 		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode, *statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
 		return true

@@ -21,6 +21,9 @@ func (s *Shard) forbiddenAfterCause(p *specState, inst *instance, t model.Transi
 		return nil
 	}
 	state := inst.history.at(cause).t.To
+	if cause <= inst.migrated && !p.hasState(state) {
+		return nil
+	}
 	if _, allowed := p.places().Leads(state, t.Action); allowed || p.model.LeavesBy(state, t.Action) {
 		return nil
 	}

@@ -95,7 +95,7 @@ func (s *Shard) forbidByRun(p *specState, in *instance, seq uint64) bool {
 // misledBy returns the last of the worst deviations before a step, nil if the history has none.
 func (p *specState) misledBy(in *instance, seq uint64) (origin *typesv1.Origin) {
 	worst := conformance.OK
-	for seq--; in.history.has(seq); seq-- {
+	for seq--; seq > in.migrated && in.history.has(seq); seq-- {
 		st := in.history.at(seq)
 		if c := p.conformanceAlone(st); conformance.Worse(worst, c) != worst && !p.model.Has(*st.t) && !p.specifies(*st.t) {
 			origin, worst = p.originAt(in, seq), c
@@ -130,7 +130,7 @@ func (s *Shard) addContext(rec *record, res *StepResult) {
 		return
 	}
 	in := rec.live
-	v := InstanceView{Key: rec.key, spec: s.spec(in.spec), history: in.history, trail: in.trail, timedOut: in.timedOut} // all that Step reads
+	v := InstanceView{Key: rec.key, spec: s.spec(in.spec), history: in.history, trail: in.trail, eras: s.erasOf(rec), timedOut: in.timedOut} // all that Step reads
 	res.Context = &StepContext{Meta: in.metaMap(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
 	for seq := max(in.history.first, res.Ref.Seq-min(res.Ref.Seq, contextSteps)+1); seq <= res.Ref.Seq; seq++ {
 		if step, ok := v.Step(seq); ok {

@@ -109,7 +109,7 @@ func (p *specState) message(v *violation) *typesv1.RunViolation {
 // or is in the model.
 func (s *Shard) followHistory(p *specState, in *instance, learning bool) *trail {
 	t := &trail{at: p.share(p.frontiers.Anywhere()), anywhere: true, from: max(2, in.history.first)}
-	if in.history.has(1) {
+	if in.history.has(1) && !p.foreign(in, 1) {
 		if first := in.history.at(1); first.verdict == typesv1.Verdict_VERDICT_OK && !p.exempts(*first.t) || first.t.To == p.definition.GetInitialState() {
 			t.at, t.anywhere = p.share(p.frontiers.Start()), false
 		}
@@ -128,6 +128,10 @@ func (s *Shard) followStep(p *specState, t *trail, in *instance, seq uint64, lea
 	t.at = p.share(p.frontiers.Step(before, action))
 	kind := kindOf(t.at.Violation())
 	violates := kind != kindOf(before.Violation())
+	if p.foreign(in, seq) || violates && seq <= in.migrated { // another version has judged the step
+		t.at, t.anywhere = p.share(p.frontiers.Anywhere()), true
+		return
+	}
 	if s.level >= LevelLookup && before.Violation() != model.Forbidden && s.excuses(p, in, seq, violates, learning) {
 		p.resume(t, before, in.history.at(seq).t.To)
 		return

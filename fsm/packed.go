@@ -60,7 +60,8 @@ const (
 	// packedInit is set when the first request of the window began the live incarnation.
 	packedInit
 	packedTrail
-	packedLost
+	// packedRare is set for a record with lost steps or earlier versions.
+	packedRare
 	packedRules
 	packedOverdue
 )
@@ -86,7 +87,7 @@ func (p *packer) pack(r *record) (packed string, ok bool) {
 	if !ok {
 		return "", false
 	}
-	flags, first := byte(flagIf(len(r.lost) > 0, packedLost)), &requests.Request{}
+	flags, first := byte(flagIf(len(r.lost)+len(r.earlier) > 0, packedRare)), &requests.Request{}
 	if r.window.Len() > 0 {
 		first = r.window.At(0)
 	}
@@ -109,8 +110,8 @@ func (p *packer) pack(r *record) (packed string, ok bool) {
 	if b, ok = packWindow(b, r); !ok {
 		return "", false
 	}
-	if flags&packedLost != 0 {
-		b, _ = proto.MarshalOptions{}.MarshalAppend(b, &statev1.InstanceRecord{Lost: r.lost}) // never fails
+	if flags&packedRare != 0 {
+		b, _ = proto.MarshalOptions{}.MarshalAppend(b, &statev1.InstanceRecord{Lost: r.lost, Earlier: r.earlier}) // never fails
 	}
 	p.buf = b
 	return string(b), true
@@ -209,7 +210,7 @@ func (p *packer) unpack(key Key, packed string) *record {
 	if flags&packedLive == 0 {
 		r := &record{key: key, spec: *p.specs.values[u.uvarint()], incarnation: u.uvarint(), deletedAt: u.varint()}
 		u.window(r)
-		u.lost(r, flags)
+		u.rare(r, flags)
 		return r
 	}
 	r, in := newInstance()
@@ -244,7 +245,7 @@ func (p *packer) unpack(key Key, packed string) *record {
 		in.state = in.history.at(in.seq).t.To // which does not keep the packed string in memory
 	}
 	u.window(r)
-	u.lost(r, flags)
+	u.rare(r, flags)
 	if flags&packedInit != 0 && r.window.Len() > 0 {
 		first := r.window.At(0)
 		in.initRequest, in.initHash = first.ID, first.Hash
@@ -346,11 +347,12 @@ func (u *unpacker) window(r *record) {
 	}
 }
 
-// lost reads the lost steps, which end a record.
-func (u *unpacker) lost(r *record, flags byte) {
-	if flags&packedLost != 0 {
+// rare reads the lost steps and the earlier versions, which end a record.
+func (u *unpacker) rare(r *record, flags byte) {
+	if flags&packedRare != 0 {
 		rest := &statev1.InstanceRecord{}
 		_ = proto.Unmarshal([]byte(u.data), rest) // never fails: pack has encoded it
 		r.lost = rest.GetLost()
+		r.setEarlier(rest.GetEarlier())
 	}
 }

@@ -66,6 +66,11 @@ func (rs *records) own(r *record) *record {
 		next := *r
 		return &next
 	}
+	return r.copy()
+}
+
+// copy returns a copy of a record with an instance.
+func (r *record) copy() *record {
 	next, live := newInstance()
 	*next, *live = *r, *r.live
 	next.live = live

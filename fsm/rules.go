@@ -18,20 +18,33 @@ import (
 
 // checkRules applies rules and timeouts of states to the step that was just added to an instance.
 func (s *Shard) checkRules(p *specState, key Key, in *instance, req *request) {
-	t := in.history.at(in.seq).t
-	st := rules.Step{
-		Seq: in.seq, From: t.From, Action: t.Action, To: t.To, Now: s.now, Arrived: req.arrived, EventTime: req.eventTime,
-		Data: req.data, Meta: in.meta, MissingCauses: req.missing,
-	}
-	replayed := in.rules.GetEventClock()
-	// What a model has learned by now depends on the order in which cases are replayed.
-	if replayed && (s.counts(p, timeoutDeadline, t.To) || s.endingOf(p, t.To) == unlearned) {
-		st.Idle = p.rules.timeout
-	}
+	st := s.ruleStep(p, in, in.seq, req)
 	s.takeResult(p, key, in, p.ruleSet.Check(in.rules, &st))
-	if replayed && req.quietUntil != 0 {
+	if in.rules.GetEventClock() && req.quietUntil != 0 {
 		s.takeResult(p, key, in, p.ruleSet.Expire(in.rules, req.quietUntil))
 	}
+}
+
+// ruleStep returns a step of the history as rules see it.
+func (s *Shard) ruleStep(p *specState, in *instance, seq uint64, req *request) rules.Step {
+	kept := in.history.at(seq)
+	st := rules.Step{
+		Seq: seq, From: kept.t.From, Action: kept.t.Action, To: kept.t.To, Now: kept.time, Arrived: req.arrived, EventTime: req.eventTime,
+		Data: req.data, Meta: in.meta, MissingCauses: req.missing,
+	}
+	if in.rules.GetEventClock() {
+		st.Idle = s.idleLimit(p, st.To)
+	}
+	return st
+}
+
+// idleLimit returns the transition timeout in a state, 0 for none. It disregards what a model has not learned yet, which depends on
+// the order in which cases are replayed.
+func (s *Shard) idleLimit(p *specState, state string) int64 {
+	if s.counts(p, timeoutDeadline, state) || s.endingOf(p, state) == unlearned {
+		return p.rules.timeout
+	}
+	return 0
 }
 
 // expireRules reports the deadlines of rules and states that have passed, and returns the changed record.
@@ -65,6 +78,7 @@ func (s *Shard) takeResult(p *specState, key Key, in *instance, res rules.Result
 		s.ruleActivityOf(p.key, p.definition.Rules[i].Name).Passed++
 	}
 	for _, f := range res.Findings {
+		p := s.attribute(f, p, in)
 		i := p.ruleSet.Index(f.Rule)
 		if i >= 0 {
 			rules.Count(p.ruleCounts[i], f, time.Unix(0, s.now))
@@ -127,6 +141,9 @@ func (s *Shard) withdrawTimeout(p *specState, key Key, in *instance, req *reques
 		return
 	}
 	last, within := in.history.at(in.seq), time.Duration(p.rules.timeout)
+	if in.seq == in.migrated && !last.timedOut { // the migration did not report it
+		return
+	}
 	if time.Unix(0, req.eventTime).Sub(time.Unix(0, cmp.Or(last.eventTime, last.time))) > within {
 		return
 	}

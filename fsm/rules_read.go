@@ -43,10 +43,10 @@ func (f *Findings) Rules(kind typesv1.ReportKind) (names []string) {
 func (f *Findings) broken() bool { return f != nil && len(f.Rules(rules.Broken)) > 0 }
 
 // addFindings adds the findings about a step to its outcome.
-func (p *specState) addFindings(o *Outcome, st *step, id string) {
+func (p *specState) addFindings(o *Outcome, st *step, id string, all eras) {
 	var list []*typesv1.Finding
 	for _, f := range st.findings.List() {
-		list = append(list, p.ruleSet.Explain(f, id))
+		list = append(list, all.version(f.SpecVersion, p).ruleSet.Explain(f, id))
 	}
 	if o.Findings = findingsOf(list); o.Findings.broken() {
 		o.Conformance = conformance.Of(conformance.Facts{Proven: true})

@@ -57,6 +57,8 @@ type Shard struct {
 	answers answers
 	// lastLevel is the feature level of the entry before.
 	lastLevel uint32
+	// migrationWork is what migrations have cost in this entry; see maxEntryWork.
+	migrationWork int
 	// activity is no part of the state.
 	activity activities
 }
@@ -95,6 +97,8 @@ type record struct {
 	window      requests.Window
 	// lost has the held steps that could not be applied, the oldest first. It is replaced, never changed.
 	lost []*statev1.LostStepRecord
+	// earlier has the versions from which the last instance was migrated. It is replaced, never changed.
+	earlier []*statev1.EarlierVersion
 	// slot is where the record is stored, or where it was packed. It is nil for a new record.
 	slot *slot
 	// opened is in records.recent. It is nil if the record cannot be packed. idle is set when the record may be packed,
@@ -129,6 +133,8 @@ type instance struct {
 	worst string
 	// timedOut is the sequence number of the last step whose timeout was reported, 0 for none.
 	timedOut uint64
+	// migrated is the last step before the instance got its version, 0 if it began with it. It is computed from record.earlier.
+	migrated uint64
 	// trail is nil until the instance leaves the model.
 	trail *trail
 	// rules is immutable. It is nil until a rule or the timeout of a state has to remember something.
@@ -190,8 +196,8 @@ type awaitingStep struct {
 //
 // The values of the results are: *StepResult for InitInstance, Step and MockInstance, *VerdictResult for
 // RecordVerdict, *DeleteResult for DeleteInstance, *EndHoldResult for EndHold, *ModeResult for SetModelMode,
-// *TimeoutResult for FireTimeout, *PruneResult for PruneInstance, *DropResult for DropSpecification, and nil
-// for the rest.
+// *TimeoutResult for FireTimeout, *PruneResult for PruneInstance, *DropResult for DropSpecification,
+// []Move for MigrateInstances, and nil for the rest.
 func (s *Shard) Apply(index uint64, data []byte) ([]Result, error) {
 	return s.applyEntry(index, data, s)
 }
@@ -263,6 +269,8 @@ func (s *Shard) applyCommand(cmd *statev1.Command) Result {
 		return s.applyEndHold(kind.EndHold)
 	case *statev1.Command_Erase:
 		return s.applyErase(kind.Erase)
+	case *statev1.Command_MigrateInstances:
+		return s.applyMigrate(kind.MigrateInstances)
 	}
 	panic("supports accepts a command that Shard.applyCommand does not handle")
 }
@@ -273,7 +281,7 @@ func (s *Shard) supports(cmd *statev1.Command) bool {
 		*statev1.Command_DeleteInstance, *statev1.Command_MockInstance, *statev1.Command_InstallSpecification, *statev1.Command_ExtendModel,
 		*statev1.Command_SetModelMode, *statev1.Command_AcknowledgeOutbox,
 		*statev1.Command_FireTimeout, *statev1.Command_PruneInstance, *statev1.Command_SetRetention, *statev1.Command_DropSpecification, *statev1.Command_EndHold,
-		*statev1.Command_FollowRestore, *statev1.Command_RestoreRecords, *statev1.Command_Erase:
+		*statev1.Command_FollowRestore, *statev1.Command_RestoreRecords, *statev1.Command_Erase, *statev1.Command_MigrateInstances:
 		return true
 	}
 	return false
@@ -284,7 +292,7 @@ func (s *Shard) record(key Key) *record { return s.records.get(key) }
 // begin prepares the shard for the commands of an entry.
 func (s *Shard) begin(commands int) {
 	s.answers = answers{left: commands}
-	s.soonest = noDeadline
+	s.soonest, s.migrationWork = noDeadline, 0
 	if s.lastLevel >= LevelLookup {
 		// A leader whose replica of the catalog is behind writes a lower level. That must not bring back the old rules.
 		s.level = max(s.level, s.lastLevel)

@@ -114,30 +114,38 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 	}
 	var definition *typesv1.Specification // nil for an older incarnation
 	var sp *specState
+	var run *trail
+	var all eras
+	inst := rec.live
+	live := inst != nil && inst.incarnation == e.Incarnation
+	if live {
+		run = inst.trail
+	}
 	if e.Incarnation == rec.incarnation {
 		res.Spec = rec.spec
-		if sp = s.spec(rec.spec); sp != nil {
-			definition, res.ModelVersion = sp.definition, sp.modelVersion
+		if !live || e.Seq <= inst.migrated {
+			all = s.erasOf(rec)
+		}
+		if sp, run = all.at(e.Seq, s.spec(rec.spec), run); sp != nil {
+			res.Spec, definition, res.ModelVersion = sp.key, sp.definition, sp.modelVersion
 		}
 	}
 	if e.Kind == requests.Init && res.State == "" {
 		res.State = definition.GetInitialState()
 	}
-	inst := rec.live
-	live := inst != nil && inst.incarnation == e.Incarnation
 	if live {
-		res.OffModel, res.RunViolation = inst.offModel, sp.message(inst.trail.foundBy(e.Seq))
+		res.OffModel, res.RunViolation = inst.offModel, sp.message(run.foundBy(e.Seq))
 	}
 	if live && inst.history.has(e.Seq) {
 		st := inst.history.at(e.Seq)
 		res.From, res.Action, res.State, res.Verdict = st.t.From, st.t.Action, st.t.To, st.verdict
-		res.Outcome, res.Judgement = sp.outcomeAt(&inst.history, inst.trail, e.Seq)
+		res.Outcome, res.Judgement = sp.outcomeAt(&inst.history, run, e.Seq)
 	} else {
 		res.Conformance = sp.recalled(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
 	}
 	res.Rejected = sp.rejects(res)
 	if live && inst.history.has(e.Seq) {
-		sp.addFindings(&res.Outcome, inst.history.at(e.Seq), rec.key.ID)
+		sp.addFindings(&res.Outcome, inst.history.at(e.Seq), rec.key.ID, all)
 	}
 	if e.Broken || res.Findings.broken() {
 		res.Conformance, res.Rejected = conformance.Forbidden, res.Rejected || rejectsRule(definition.GetErrorPolicy())

@@ -81,7 +81,7 @@ func (p *specState) conformanceOf(in *instance) string {
 		worst = conformance.Worse(worst, conformance.Pending)
 	}
 	if in.offModel || in.trail != nil && len(in.trail.violations) > 0 { // in.worst lacks the steps of earlier feature levels
-		for seq := in.history.first; seq <= in.seq && worst != conformance.Forbidden; seq++ {
+		for seq := max(in.history.first, in.migrated+1); seq <= in.seq && worst != conformance.Forbidden; seq++ {
 			c, _ := p.conformanceAt(&in.history, in.trail, seq)
 			worst = conformance.Worse(worst, c)
 		}

@@ -44,16 +44,20 @@ type InstanceView struct {
 	trail    *trail
 	rules    *statev1.RuleState
 	spec     *specState
+	eras     eras
 }
 
 func (s *Shard) viewOf(r *record) *InstanceView {
 	in := r.live
 	v := &InstanceView{
-		spec: s.spec(in.spec),
-		Key:  r.key, Incarnation: in.incarnation, Spec: in.spec, CreatedAt: time.Unix(0, in.createdAt),
+		spec: s.spec(in.spec), eras: s.erasOf(r),
+		Key: r.key, Incarnation: in.incarnation, Spec: in.spec, CreatedAt: time.Unix(0, in.createdAt),
 		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, trail: in.trail, rules: in.rules,
 	}
 	v.RunViolation, v.Conformance = v.spec.message(in.trail.foundBy(in.seq)), v.spec.conformanceOf(in)
+	if v.RunViolation == nil {
+		v.RunViolation = v.eras.violation()
+	}
 	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.key), r.lost, in.timedOut
 	if len(v.Held) > 0 {
 		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)

@@ -239,6 +239,7 @@ func restoreInstance(r *statev1.InstanceRecord) *record {
 			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(),
 		}
 	}
+	rec.setEarlier(r.GetEarlier())
 	return rec
 }
 

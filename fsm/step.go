@@ -90,9 +90,10 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	}
 	st := v.history.at(seq)
 	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
-	s.Outcome, s.Judgement = v.spec.outcomeAt(&v.history, v.trail, seq)
-	v.spec.addFindings(&s.Outcome, st, v.Key.ID)
-	s.RunViolation, s.Allowed = v.spec.message(v.trail.provedBy(seq)), s.Conformance == conformance.New
+	p, run := v.eras.at(seq, v.spec, v.trail)
+	s.Outcome, s.Judgement = p.outcomeAt(&v.history, run, seq)
+	p.addFindings(&s.Outcome, st, v.Key.ID, v.eras)
+	s.RunViolation, s.Allowed = p.message(run.provedBy(seq)), s.Conformance == conformance.New
 	s.EventTime, s.Data = eventTime(st.eventTime), st.data
 	return s, true
 }

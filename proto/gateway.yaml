@@ -44,6 +44,13 @@ http:
     - selector: spex.v1.ErasureService.GetErasure
       get: /v1/namespaces/{namespace}/erasure
 
+    - selector: spex.v1.MigrationService.TrySpecification
+      post: /v1/namespaces/{namespace}/specifications/{spec}/try
+      body: "*"
+    - selector: spex.v1.MigrationService.MigrateInstances
+      post: /v1/namespaces/{namespace}/specifications/{spec}/migrate
+      body: "*"
+
     - selector: spex.v1.SpecificationService.GetSpecification
       get: /v1/namespaces/{namespace}/specifications/{name}
     - selector: spex.v1.SpecificationService.ListSpecifications

@@ -36,6 +36,7 @@ func TestWhatGrows(t *testing.T) {
 	}{
 		{&statev1.Command{Kind: &statev1.Command_InitInstance{}}, true},
 		{&statev1.Command{Kind: &statev1.Command_MockInstance{}}, true},
+		{&statev1.Command{Kind: &statev1.Command_MigrateInstances{}}, true},
 		{&statev1.Command{Kind: &statev1.Command_Step{}}, true},
 		{&statev1.Command{Principal: "somebody", Kind: &statev1.Command_StageChunk{}}, true},
 		{&statev1.Command{Principal: SyncPrincipal, Kind: &statev1.Command_StageChunk{}}, false},

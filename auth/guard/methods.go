@@ -67,6 +67,9 @@ var Methods = map[string]Method{
 	spexv1.ErasureService_EraseInstances_FullMethodName: {Role: auth.Owner, Place: Filtered},
 	spexv1.ErasureService_GetErasure_FullMethodName:     {Role: auth.Owner, Place: Filtered},
 
+	spexv1.MigrationService_TrySpecification_FullMethodName: {Role: auth.Owner, Place: Named},
+	spexv1.MigrationService_MigrateInstances_FullMethodName: {Role: auth.Owner, Place: Named},
+
 	spexv1.WatchService_Watch_FullMethodName: {Role: auth.Reader, Place: Filtered},
 
 	spexv1.ClusterService_GetVersion_FullMethodName:           {Role: auth.Anybody},

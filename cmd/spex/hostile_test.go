@@ -107,6 +107,8 @@ func answerHostile(stream grpc.ServerStream) error {
 		}
 	case *spexv1.ListInstancesResponse:
 		a.NextPageToken = ""
+	case *spexv1.MigrateInstancesResponse:
+		a.NextPageToken = ""
 	case *spexv1.GetHistoryResponse:
 		a.NextPageToken = ""
 	}
@@ -246,6 +248,7 @@ var hostileCommands = map[string][]string{
 	"spex spec lint":            {"FILE"},
 	"spex spec schema":          {},
 	"spex spec list":            {},
+	"spex spec migrate":         {"a"},
 	"spex token create":         {"a", "--grant", "reader:*"},
 	"spex token list":           {},
 	"spex token revoke":         {"a"},

@@ -10,6 +10,8 @@ type jsonSection struct {
 // jsonCommands says what each command writes.
 var jsonCommands = []jsonSection{
 	{"spec apply", "[]main.specAppliedJSON", "It has one element for each file, in their order."},
+	{"spec apply --dry-run", "[]main.trialJSON", "It has one element for each file, in their order."},
+	{"spec migrate", "main.migrationJSON", ""},
 	{"spec get, spec discover", "main.specJSON", ""},
 	{"spec list", "[]main.specInfoJSON", "It is sorted by name."},
 	{"spec delete", "main.specDeletedJSON", ""},

@@ -22,6 +22,7 @@ func newSpecCommand(a *cli.App) *cobra.Command {
 		Short: "Apply, read, check and discover specifications",
 	},
 		newSpecApplyCommand(a),
+		newSpecMigrateCommand(a),
 		newSpecGetCommand(a),
 		newSpecListCommand(a),
 		newSpecDeleteCommand(a),
@@ -32,7 +33,9 @@ func newSpecCommand(a *cli.App) *cobra.Command {
 }
 
 func newSpecApplyCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	var limit uint64
+	cmd := &cobra.Command{
 		Use:   "apply FILE...",
 		Short: "Apply specifications, or new versions of them",
 		Long: `Apply specifications to the namespace, and new versions of those that changed. The
@@ -41,19 +44,32 @@ A file that ends in .mmd or .mermaid is a flat Mermaid state diagram: the specif
 named after the file, and every step is checked.
 
 It shows the warnings of 'spex spec lint'. For a new version it shows the transitions, rules
-and timeouts that changed, and which acceptances still hold.`,
+and timeouts that changed, and which acceptances still hold.
+
+--dry-run applies nothing. It judges the stored histories by each file, and shows the steps
+that would be judged differently. The exit status is 1 if one would become forbidden,
+refused or overdue. Running instances keep their version until 'spex spec migrate'.`,
 		Example: "  spex spec apply order.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("limit") && !dryRun {
+				return cli.Usagef("--limit is for --dry-run")
+			}
 			specs, err := parseSpecs(a, args)
 			if err != nil {
 				return err
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
+				if dryRun {
+					return trySpecs(cmd.Context(), a, c, args, specs, limit)
+				}
 				return applySpecs(cmd.Context(), a, c, args, specs)
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "apply nothing, and show which stored steps would be judged differently")
+	cmd.Flags().Uint64Var(&limit, "limit", 10_000, "with --dry-run: examine at most this `number` of instances for each file; 0 means all")
+	return cmd
 }
 
 // parseSpecs reads all files, and shows the warnings of lint. The error joins the problems of all of them.

@@ -147,6 +147,8 @@ func (c *Change) describe(cmd *statev1.Command, done Done) bool {
 		return ofModel("deviations rejected", r.GetSpec(), ", %d transitions, for %s: %s", len(r.GetTransitions()), r.GetOwner(), r.GetReason())
 	case *statev1.Command_Erase:
 		return about("instances erased", kind.Erase.GetNamespace(), "", "erasure=%d identifiers=%d", done.Version, len(kind.Erase.GetInstances()))
+	case *statev1.Command_BeginMigration:
+		return ofModel("migration begun", kind.BeginMigration, "")
 	case *statev1.Command_ChangeSettings:
 		return about("settings changed", "", "", "%s", settingsText(kind.ChangeSettings))
 	case *statev1.Command_SetNodeState:

@@ -67,7 +67,7 @@ func (c *check) expire(now int64) {
 // findLate adds the finding about a deadline.
 func (c *check) findLate(d *statev1.RuleDeadline) *typesv1.Finding {
 	f := &typesv1.Finding{
-		Kind: Timeout, Seq: d.Seq, Action: d.Action, Key: Key(d.Key),
+		Kind: Timeout, Seq: d.Seq, Action: d.Action, Key: Key(d.Key), SpecVersion: d.ReportedBy,
 		Within: durationpb.New(time.Duration(d.Within)), Deadline: timestamppb.New(time.Unix(0, d.Due)),
 	}
 	if uint(d.Rule) < uint(len(c.set.rules)) {
@@ -103,7 +103,7 @@ func (c *check) close(rule int, key string) {
 	} else {
 		c.state.Late |= bit
 	}
-	if met == d.Overdue { // it was reported and is met, or is missed and was not reported yet
+	if met == d.Overdue && !d.Unreported { // it was reported and is met, or is missed and was not reported yet
 		c.findLate(d).Withdrawn = met
 	}
 }

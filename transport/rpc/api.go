@@ -257,6 +257,9 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	spexv1.RegisterWatchServiceServer(server, &watchServer{api: s})
 	spexv1.RegisterAccessServiceServer(server, s)
 	spexv1.RegisterBackupServiceServer(server, &backupServer{backend: backend})
+	if migrations, ok := backend.(Migrations); ok {
+		spexv1.RegisterMigrationServiceServer(server, &migrationServer{backend: migrations})
+	}
 	if erasures, ok := backend.(Erasures); ok {
 		spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: erasures})
 	}

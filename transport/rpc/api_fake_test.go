@@ -133,6 +133,14 @@ func (b *fakeBackend) EraseInstances(ctx context.Context, r *spexv1.EraseInstanc
 	return fakeAnswer(b.enter(ctx, "EraseInstances", r), &spexv1.EraseInstancesResponse{})
 }
 
+func (b *fakeBackend) TrySpecification(ctx context.Context, r *spexv1.TrySpecificationRequest, _ *typesv1.Specification) (*spexv1.TrySpecificationResponse, error) {
+	return fakeAnswer(b.enter(ctx, "TrySpecification", r), &spexv1.TrySpecificationResponse{})
+}
+
+func (b *fakeBackend) MigrateInstances(ctx context.Context, r *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
+	return fakeAnswer(b.enter(ctx, "MigrateInstances", r), &spexv1.MigrateInstancesResponse{})
+}
+
 func (b *fakeBackend) GetErasure(ctx context.Context, r *spexv1.GetErasureRequest) (*spexv1.GetErasureResponse, error) {
 	return fakeAnswer(b.enter(ctx, "GetErasure", r), &spexv1.GetErasureResponse{})
 }

@@ -9,8 +9,8 @@
 package peerv1
 
 import (
-	v11 "github.com/spexio/spex/proto/spex/state/v1"
-	v12 "github.com/spexio/spex/proto/spex/types/v1"
+	v12 "github.com/spexio/spex/proto/spex/state/v1"
+	v11 "github.com/spexio/spex/proto/spex/types/v1"
 	v1 "github.com/spexio/spex/proto/spex/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
@@ -86,7 +86,7 @@ func (x ChangeMembershipRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMembershipRequest_Kind.Descriptor instead.
 func (ChangeMembershipRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23, 0}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24, 0}
 }
 
 // Target names the cluster, group, sender and receiver of a request. The cluster id is
@@ -195,6 +195,8 @@ type ForwardRequest struct {
 	//	*ForwardRequest_Reports
 	//	*ForwardRequest_Models
 	//	*ForwardRequest_Notify
+	//	*ForwardRequest_Trial
+	//	*ForwardRequest_Migrate
 	Request       isForwardRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -387,6 +389,24 @@ func (x *ForwardRequest) GetNotify() *v1.SendTestNotificationRequest {
 	return nil
 }
 
+func (x *ForwardRequest) GetTrial() *TrialRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ForwardRequest_Trial); ok {
+			return x.Trial
+		}
+	}
+	return nil
+}
+
+func (x *ForwardRequest) GetMigrate() *v1.MigrateInstancesRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ForwardRequest_Migrate); ok {
+			return x.Migrate
+		}
+	}
+	return nil
+}
+
 type isForwardRequest_Request interface {
 	isForwardRequest_Request()
 }
@@ -440,6 +460,14 @@ type ForwardRequest_Notify struct {
 	Notify *v1.SendTestNotificationRequest `protobuf:"bytes,220,opt,name=notify,proto3,oneof"`
 }
 
+type ForwardRequest_Trial struct {
+	Trial *TrialRequest `protobuf:"bytes,520,opt,name=trial,proto3,oneof"`
+}
+
+type ForwardRequest_Migrate struct {
+	Migrate *v1.MigrateInstancesRequest `protobuf:"bytes,521,opt,name=migrate,proto3,oneof"`
+}
+
 func (*ForwardRequest_Init) isForwardRequest_Request() {}
 
 func (*ForwardRequest_Steps) isForwardRequest_Request() {}
@@ -464,6 +492,79 @@ func (*ForwardRequest_Models) isForwardRequest_Request() {}
 
 func (*ForwardRequest_Notify) isForwardRequest_Request() {}
 
+func (*ForwardRequest_Trial) isForwardRequest_Request() {}
+
+func (*ForwardRequest_Migrate) isForwardRequest_Request() {}
+
+// TrialRequest has a shard judge up to limit instances, after an identifier, by a compiled specification.
+type TrialRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Specification *v11.Specification     `protobuf:"bytes,2,opt,name=specification,proto3" json:"specification,omitempty"`
+	After         string                 `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	Limit         uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrialRequest) Reset() {
+	*x = TrialRequest{}
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrialRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrialRequest) ProtoMessage() {}
+
+func (x *TrialRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrialRequest.ProtoReflect.Descriptor instead.
+func (*TrialRequest) Descriptor() ([]byte, []int) {
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TrialRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *TrialRequest) GetSpecification() *v11.Specification {
+	if x != nil {
+		return x.Specification
+	}
+	return nil
+}
+
+func (x *TrialRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *TrialRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
 // SpecLimit names the specifications that a caller may touch in a namespace; none means
 // all. The namespace "*" stands for those that have no limit of their own.
 type SpecLimit struct {
@@ -476,7 +577,7 @@ type SpecLimit struct {
 
 func (x *SpecLimit) Reset() {
 	*x = SpecLimit{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +589,7 @@ func (x *SpecLimit) String() string {
 func (*SpecLimit) ProtoMessage() {}
 
 func (x *SpecLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[2]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +602,7 @@ func (x *SpecLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecLimit.ProtoReflect.Descriptor instead.
 func (*SpecLimit) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{2}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SpecLimit) GetNamespace() string {
@@ -533,7 +634,7 @@ type ReadModelsRequest struct {
 
 func (x *ReadModelsRequest) Reset() {
 	*x = ReadModelsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +646,7 @@ func (x *ReadModelsRequest) String() string {
 func (*ReadModelsRequest) ProtoMessage() {}
 
 func (x *ReadModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[3]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +659,7 @@ func (x *ReadModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadModelsRequest.ProtoReflect.Descriptor instead.
 func (*ReadModelsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReadModelsRequest) GetNamespace() string {
@@ -584,14 +685,14 @@ func (x *ReadModelsRequest) GetSeries() bool {
 
 type ReadModelsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tallies       []*v11.Tally           `protobuf:"bytes,1,rep,name=tallies,proto3" json:"tallies,omitempty"`
+	Tallies       []*v12.Tally           `protobuf:"bytes,1,rep,name=tallies,proto3" json:"tallies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadModelsResponse) Reset() {
 	*x = ReadModelsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +704,7 @@ func (x *ReadModelsResponse) String() string {
 func (*ReadModelsResponse) ProtoMessage() {}
 
 func (x *ReadModelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[4]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,10 +717,10 @@ func (x *ReadModelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadModelsResponse.ProtoReflect.Descriptor instead.
 func (*ReadModelsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
-func (x *ReadModelsResponse) GetTallies() []*v11.Tally {
+func (x *ReadModelsResponse) GetTallies() []*v12.Tally {
 	if x != nil {
 		return x.Tallies
 	}
@@ -635,7 +736,7 @@ type StepBatch struct {
 
 func (x *StepBatch) Reset() {
 	*x = StepBatch{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -647,7 +748,7 @@ func (x *StepBatch) String() string {
 func (*StepBatch) ProtoMessage() {}
 
 func (x *StepBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -660,7 +761,7 @@ func (x *StepBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepBatch.ProtoReflect.Descriptor instead.
 func (*StepBatch) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StepBatch) GetSteps() []*v1.TransitionRequest {
@@ -679,7 +780,7 @@ type StepBatchResult struct {
 
 func (x *StepBatchResult) Reset() {
 	*x = StepBatchResult{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -691,7 +792,7 @@ func (x *StepBatchResult) String() string {
 func (*StepBatchResult) ProtoMessage() {}
 
 func (x *StepBatchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -704,7 +805,7 @@ func (x *StepBatchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepBatchResult.ProtoReflect.Descriptor instead.
 func (*StepBatchResult) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StepBatchResult) GetResults() []*v1.TransitionResult {
@@ -729,6 +830,8 @@ type ForwardResponse struct {
 	//	*ForwardResponse_Reports
 	//	*ForwardResponse_Models
 	//	*ForwardResponse_Notify
+	//	*ForwardResponse_Trial
+	//	*ForwardResponse_Migrate
 	Response      isForwardResponse_Response `protobuf_oneof:"response"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -736,7 +839,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -748,7 +851,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -761,7 +864,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ForwardResponse) GetResponse() isForwardResponse_Response {
@@ -870,6 +973,24 @@ func (x *ForwardResponse) GetNotify() *v1.NotificationTest {
 	return nil
 }
 
+func (x *ForwardResponse) GetTrial() *v1.TrySpecificationResponse {
+	if x != nil {
+		if x, ok := x.Response.(*ForwardResponse_Trial); ok {
+			return x.Trial
+		}
+	}
+	return nil
+}
+
+func (x *ForwardResponse) GetMigrate() *v1.MigrateInstancesResponse {
+	if x != nil {
+		if x, ok := x.Response.(*ForwardResponse_Migrate); ok {
+			return x.Migrate
+		}
+	}
+	return nil
+}
+
 type isForwardResponse_Response interface {
 	isForwardResponse_Response()
 }
@@ -918,6 +1039,14 @@ type ForwardResponse_Notify struct {
 	Notify *v1.NotificationTest `protobuf:"bytes,220,opt,name=notify,proto3,oneof"`
 }
 
+type ForwardResponse_Trial struct {
+	Trial *v1.TrySpecificationResponse `protobuf:"bytes,520,opt,name=trial,proto3,oneof"`
+}
+
+type ForwardResponse_Migrate struct {
+	Migrate *v1.MigrateInstancesResponse `protobuf:"bytes,521,opt,name=migrate,proto3,oneof"`
+}
+
 func (*ForwardResponse_Init) isForwardResponse_Response() {}
 
 func (*ForwardResponse_Steps) isForwardResponse_Response() {}
@@ -940,17 +1069,21 @@ func (*ForwardResponse_Models) isForwardResponse_Response() {}
 
 func (*ForwardResponse_Notify) isForwardResponse_Response() {}
 
+func (*ForwardResponse_Trial) isForwardResponse_Response() {}
+
+func (*ForwardResponse_Migrate) isForwardResponse_Response() {}
+
 type ProposeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Target        *Target                `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
-	Command       *v11.Command           `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
+	Command       *v12.Command           `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -962,7 +1095,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -975,7 +1108,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ProposeRequest) GetTarget() *Target {
@@ -985,7 +1118,7 @@ func (x *ProposeRequest) GetTarget() *Target {
 	return nil
 }
 
-func (x *ProposeRequest) GetCommand() *v11.Command {
+func (x *ProposeRequest) GetCommand() *v12.Command {
 	if x != nil {
 		return x.Command
 	}
@@ -1000,7 +1133,7 @@ type ProposeResponse struct {
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Changed bool   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Set when the machine refused the command.
-	Error *v12.ErrorDetail `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	Error *v11.ErrorDetail `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// How many transitions an import or an acceptance added.
 	Added uint32 `protobuf:"varint,5,opt,name=added,proto3" json:"added,omitempty"`
 	// How many transitions an import removed.
@@ -1013,7 +1146,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1158,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1171,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -1062,7 +1195,7 @@ func (x *ProposeResponse) GetChanged() bool {
 	return false
 }
 
-func (x *ProposeResponse) GetError() *v12.ErrorDetail {
+func (x *ProposeResponse) GetError() *v11.ErrorDetail {
 	if x != nil {
 		return x.Error
 	}
@@ -1099,7 +1232,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1244,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1257,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReadIndexRequest) GetTarget() *Target {
@@ -1143,7 +1276,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1288,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1301,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -1193,7 +1326,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1338,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1351,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConfirmRequest) GetTarget() *Target {
@@ -1263,7 +1396,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1408,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1421,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ConfirmResponse) GetConfirmed() bool {
@@ -1344,7 +1477,7 @@ type PledgeRequest struct {
 
 func (x *PledgeRequest) Reset() {
 	*x = PledgeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1489,7 @@ func (x *PledgeRequest) String() string {
 func (*PledgeRequest) ProtoMessage() {}
 
 func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1502,7 @@ func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeRequest.ProtoReflect.Descriptor instead.
 func (*PledgeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PledgeRequest) GetTarget() *Target {
@@ -1426,7 +1559,7 @@ type PledgeResponse struct {
 
 func (x *PledgeResponse) Reset() {
 	*x = PledgeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1571,7 @@ func (x *PledgeResponse) String() string {
 func (*PledgeResponse) ProtoMessage() {}
 
 func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1584,7 @@ func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeResponse.ProtoReflect.Descriptor instead.
 func (*PledgeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PledgeResponse) GetPledged() bool {
@@ -1479,14 +1612,14 @@ type JoinRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Target        *Target                `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
 	ClusterName   string                 `protobuf:"bytes,2,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
-	Node          *v11.Node              `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	Node          *v12.Node              `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1631,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1644,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JoinRequest) GetTarget() *Target {
@@ -1528,7 +1661,7 @@ func (x *JoinRequest) GetClusterName() string {
 	return ""
 }
 
-func (x *JoinRequest) GetNode() *v11.Node {
+func (x *JoinRequest) GetNode() *v12.Node {
 	if x != nil {
 		return x.Node
 	}
@@ -1544,7 +1677,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1556,7 +1689,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1569,7 +1702,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -1597,7 +1730,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1742,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1755,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StatusRequest) GetTarget() *Target {
@@ -1677,8 +1810,8 @@ type StatusResponse struct {
 	// could not measure.
 	ClockOffsetNanos *int64      `protobuf:"varint,111,opt,name=clock_offset_nanos,json=clockOffsetNanos,proto3,oneof" json:"clock_offset_nanos,omitempty"`
 	Alarms           []string    `protobuf:"bytes,112,rep,name=alarms,proto3" json:"alarms,omitempty"`
-	Space            *v12.Space  `protobuf:"bytes,160,opt,name=space,proto3" json:"space,omitempty"`
-	Memory           *v12.Memory `protobuf:"bytes,161,opt,name=memory,proto3" json:"memory,omitempty"`
+	Space            *v11.Space  `protobuf:"bytes,160,opt,name=space,proto3" json:"space,omitempty"`
+	Memory           *v11.Memory `protobuf:"bytes,161,opt,name=memory,proto3" json:"memory,omitempty"`
 	// Why the node serves no clients: it starts or stops. Empty once it serves.
 	NotReady string `protobuf:"bytes,190,opt,name=not_ready,json=notReady,proto3" json:"not_ready,omitempty"`
 	// Set while the node stops.
@@ -1692,7 +1825,7 @@ type StatusResponse struct {
 	// Where the node answers HTTP; empty if it does not.
 	HttpAddress string `protobuf:"bytes,210,opt,name=http_address,json=httpAddress,proto3" json:"http_address,omitempty"`
 	// Absent if the node has no receiver of notifications.
-	Notifications *v12.Notifications `protobuf:"bytes,220,opt,name=notifications,proto3" json:"notifications,omitempty"`
+	Notifications *v11.Notifications `protobuf:"bytes,220,opt,name=notifications,proto3" json:"notifications,omitempty"`
 	// The newest erasure of which the node's files are free, and what holds up later ones.
 	PurgedErasure uint64 `protobuf:"varint,400,opt,name=purged_erasure,json=purgedErasure,proto3" json:"purged_erasure,omitempty"`
 	PurgeError    string `protobuf:"bytes,401,opt,name=purge_error,json=purgeError,proto3" json:"purge_error,omitempty"`
@@ -1702,7 +1835,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1847,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1860,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StatusResponse) GetGroups() []*GroupStatus {
@@ -1765,14 +1898,14 @@ func (x *StatusResponse) GetAlarms() []string {
 	return nil
 }
 
-func (x *StatusResponse) GetSpace() *v12.Space {
+func (x *StatusResponse) GetSpace() *v11.Space {
 	if x != nil {
 		return x.Space
 	}
 	return nil
 }
 
-func (x *StatusResponse) GetMemory() *v12.Memory {
+func (x *StatusResponse) GetMemory() *v11.Memory {
 	if x != nil {
 		return x.Memory
 	}
@@ -1821,7 +1954,7 @@ func (x *StatusResponse) GetHttpAddress() string {
 	return ""
 }
 
-func (x *StatusResponse) GetNotifications() *v12.Notifications {
+func (x *StatusResponse) GetNotifications() *v11.Notifications {
 	if x != nil {
 		return x.Notifications
 	}
@@ -1871,7 +2004,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2016,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2029,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GroupStatus) GetGroup() uint32 {
@@ -2020,7 +2153,7 @@ type ReadReportsRequest struct {
 	// Empty matches all.
 	Namespace string           `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Specs     []string         `protobuf:"bytes,3,rep,name=specs,proto3" json:"specs,omitempty"`
-	Kinds     []v12.ReportKind `protobuf:"varint,4,rep,packed,name=kinds,proto3,enum=spex.types.v1.ReportKind" json:"kinds,omitempty"`
+	Kinds     []v11.ReportKind `protobuf:"varint,4,rep,packed,name=kinds,proto3,enum=spex.types.v1.ReportKind" json:"kinds,omitempty"`
 	// Omit reports from before this entry time, unix nanoseconds.
 	Since     int64  `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`
 	Limit     uint32 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -2033,7 +2166,7 @@ type ReadReportsRequest struct {
 
 func (x *ReadReportsRequest) Reset() {
 	*x = ReadReportsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2178,7 @@ func (x *ReadReportsRequest) String() string {
 func (*ReadReportsRequest) ProtoMessage() {}
 
 func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2191,7 @@ func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsRequest.ProtoReflect.Descriptor instead.
 func (*ReadReportsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadReportsRequest) GetAfterId() uint64 {
@@ -2082,7 +2215,7 @@ func (x *ReadReportsRequest) GetSpecs() []string {
 	return nil
 }
 
-func (x *ReadReportsRequest) GetKinds() []v12.ReportKind {
+func (x *ReadReportsRequest) GetKinds() []v11.ReportKind {
 	if x != nil {
 		return x.Kinds
 	}
@@ -2129,7 +2262,7 @@ type ReadReportsResponse struct {
 
 func (x *ReadReportsResponse) Reset() {
 	*x = ReadReportsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2141,7 +2274,7 @@ func (x *ReadReportsResponse) String() string {
 func (*ReadReportsResponse) ProtoMessage() {}
 
 func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2154,7 +2287,7 @@ func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsResponse.ProtoReflect.Descriptor instead.
 func (*ReadReportsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadReportsResponse) GetReports() []*v1.Report {
@@ -2194,7 +2327,7 @@ type ChangeMembershipRequest struct {
 
 func (x *ChangeMembershipRequest) Reset() {
 	*x = ChangeMembershipRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2339,7 @@ func (x *ChangeMembershipRequest) String() string {
 func (*ChangeMembershipRequest) ProtoMessage() {}
 
 func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2352,7 @@ func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ChangeMembershipRequest) GetTarget() *Target {
@@ -2265,7 +2398,7 @@ type ChangeMembershipResponse struct {
 
 func (x *ChangeMembershipResponse) Reset() {
 	*x = ChangeMembershipResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2277,7 +2410,7 @@ func (x *ChangeMembershipResponse) String() string {
 func (*ChangeMembershipResponse) ProtoMessage() {}
 
 func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2290,7 +2423,7 @@ func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 type PlacementRequest struct {
@@ -2302,7 +2435,7 @@ type PlacementRequest struct {
 
 func (x *PlacementRequest) Reset() {
 	*x = PlacementRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2447,7 @@ func (x *PlacementRequest) String() string {
 func (*PlacementRequest) ProtoMessage() {}
 
 func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2460,7 @@ func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PlacementRequest) GetTarget() *Target {
@@ -2356,7 +2489,7 @@ type PlacementResponse struct {
 
 func (x *PlacementResponse) Reset() {
 	*x = PlacementResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2501,7 @@ func (x *PlacementResponse) String() string {
 func (*PlacementResponse) ProtoMessage() {}
 
 func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2514,7 @@ func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PlacementResponse) GetSteps() []*PlacementChange {
@@ -2447,7 +2580,7 @@ type PlacementChange struct {
 
 func (x *PlacementChange) Reset() {
 	*x = PlacementChange{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2459,7 +2592,7 @@ func (x *PlacementChange) String() string {
 func (*PlacementChange) ProtoMessage() {}
 
 func (x *PlacementChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2472,7 +2605,7 @@ func (x *PlacementChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementChange.ProtoReflect.Descriptor instead.
 func (*PlacementChange) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PlacementChange) GetKind() int32 {
@@ -2521,7 +2654,7 @@ type PlacementWait struct {
 
 func (x *PlacementWait) Reset() {
 	*x = PlacementWait{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2666,7 @@ func (x *PlacementWait) String() string {
 func (*PlacementWait) ProtoMessage() {}
 
 func (x *PlacementWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2679,7 @@ func (x *PlacementWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementWait.ProtoReflect.Descriptor instead.
 func (*PlacementWait) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PlacementWait) GetGroup() uint32 {
@@ -2581,7 +2714,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2726,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2739,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadStateRequest) GetTarget() *Target {
@@ -2632,7 +2765,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2777,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2790,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadStateResponse) GetData() []byte {
@@ -2671,14 +2804,14 @@ var File_spex_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17spex/peer/v1/peer.proto\x12\fspex.peer.v1\x1a\x1bspex/state/v1/command.proto\x1a\x1cspex/state/v1/snapshot.proto\x1a\x19spex/types/v1/types.proto\x1a\x12spex/v1/spex.proto\x1a\x13spex/v1/watch.proto\"\x84\x01\n" +
+	"\x17spex/peer/v1/peer.proto\x12\fspex.peer.v1\x1a\x1bspex/state/v1/command.proto\x1a\x1cspex/state/v1/snapshot.proto\x1a\x19spex/types/v1/types.proto\x1a\x17spex/v1/migration.proto\x1a\x12spex/v1/spex.proto\x1a\x13spex/v1/watch.proto\"\x84\x01\n" +
 	"\x06Target\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12!\n" +
-	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\x99\a\n" +
+	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\x8d\b\n" +
 	"\x0eForwardRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x12\n" +
 	"\x04hops\x18\x02 \x01(\rR\x04hops\x12\x1c\n" +
@@ -2700,8 +2833,15 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x0fdelete_matching\x18Z \x01(\v2\x1e.spex.v1.DeleteMatchingRequestH\x00R\x0edeleteMatching\x12<\n" +
 	"\areports\x18P \x01(\v2 .spex.peer.v1.ReadReportsRequestH\x00R\areports\x12:\n" +
 	"\x06models\x18\x8c\x01 \x01(\v2\x1f.spex.peer.v1.ReadModelsRequestH\x00R\x06models\x12?\n" +
-	"\x06notify\x18\xdc\x01 \x01(\v2$.spex.v1.SendTestNotificationRequestH\x00R\x06notifyB\t\n" +
-	"\arequest\"?\n" +
+	"\x06notify\x18\xdc\x01 \x01(\v2$.spex.v1.SendTestNotificationRequestH\x00R\x06notify\x123\n" +
+	"\x05trial\x18\x88\x04 \x01(\v2\x1a.spex.peer.v1.TrialRequestH\x00R\x05trial\x12=\n" +
+	"\amigrate\x18\x89\x04 \x01(\v2 .spex.v1.MigrateInstancesRequestH\x00R\amigrateB\t\n" +
+	"\arequest\"\x9c\x01\n" +
+	"\fTrialRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12B\n" +
+	"\rspecification\x18\x02 \x01(\v2\x1c.spex.types.v1.SpecificationR\rspecification\x12\x14\n" +
+	"\x05after\x18\x03 \x01(\tR\x05after\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\"?\n" +
 	"\tSpecLimit\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05specs\x18\x02 \x03(\tR\x05specs\"]\n" +
@@ -2714,7 +2854,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\tStepBatch\x120\n" +
 	"\x05steps\x18\x01 \x03(\v2\x1a.spex.v1.TransitionRequestR\x05steps\"F\n" +
 	"\x0fStepBatchResult\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"\x9e\x05\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"\x9a\x06\n" +
 	"\x0fForwardResponse\x12+\n" +
 	"\x04init\x18\n" +
 	" \x01(\v2\x15.spex.v1.StepResponseH\x00R\x04init\x125\n" +
@@ -2729,7 +2869,9 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x0fdelete_matching\x18Z \x01(\v2\x1f.spex.v1.DeleteMatchingResponseH\x00R\x0edeleteMatching\x12=\n" +
 	"\areports\x18P \x01(\v2!.spex.peer.v1.ReadReportsResponseH\x00R\areports\x12;\n" +
 	"\x06models\x18\x8c\x01 \x01(\v2 .spex.peer.v1.ReadModelsResponseH\x00R\x06models\x124\n" +
-	"\x06notify\x18\xdc\x01 \x01(\v2\x19.spex.v1.NotificationTestH\x00R\x06notifyB\n" +
+	"\x06notify\x18\xdc\x01 \x01(\v2\x19.spex.v1.NotificationTestH\x00R\x06notify\x12:\n" +
+	"\x05trial\x18\x88\x04 \x01(\v2!.spex.v1.TrySpecificationResponseH\x00R\x05trial\x12>\n" +
+	"\amigrate\x18\x89\x04 \x01(\v2!.spex.v1.MigrateInstancesResponseH\x00R\amigrateB\n" +
 	"\n" +
 	"\bresponse\"p\n" +
 	"\x0eProposeRequest\x12,\n" +
@@ -2909,148 +3051,158 @@ func file_spex_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(ChangeMembershipRequest_Kind)(0),      // 0: spex.peer.v1.ChangeMembershipRequest.Kind
 	(*Target)(nil),                         // 1: spex.peer.v1.Target
 	(*ForwardRequest)(nil),                 // 2: spex.peer.v1.ForwardRequest
-	(*SpecLimit)(nil),                      // 3: spex.peer.v1.SpecLimit
-	(*ReadModelsRequest)(nil),              // 4: spex.peer.v1.ReadModelsRequest
-	(*ReadModelsResponse)(nil),             // 5: spex.peer.v1.ReadModelsResponse
-	(*StepBatch)(nil),                      // 6: spex.peer.v1.StepBatch
-	(*StepBatchResult)(nil),                // 7: spex.peer.v1.StepBatchResult
-	(*ForwardResponse)(nil),                // 8: spex.peer.v1.ForwardResponse
-	(*ProposeRequest)(nil),                 // 9: spex.peer.v1.ProposeRequest
-	(*ProposeResponse)(nil),                // 10: spex.peer.v1.ProposeResponse
-	(*ReadIndexRequest)(nil),               // 11: spex.peer.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),              // 12: spex.peer.v1.ReadIndexResponse
-	(*ConfirmRequest)(nil),                 // 13: spex.peer.v1.ConfirmRequest
-	(*ConfirmResponse)(nil),                // 14: spex.peer.v1.ConfirmResponse
-	(*PledgeRequest)(nil),                  // 15: spex.peer.v1.PledgeRequest
-	(*PledgeResponse)(nil),                 // 16: spex.peer.v1.PledgeResponse
-	(*JoinRequest)(nil),                    // 17: spex.peer.v1.JoinRequest
-	(*JoinResponse)(nil),                   // 18: spex.peer.v1.JoinResponse
-	(*StatusRequest)(nil),                  // 19: spex.peer.v1.StatusRequest
-	(*StatusResponse)(nil),                 // 20: spex.peer.v1.StatusResponse
-	(*GroupStatus)(nil),                    // 21: spex.peer.v1.GroupStatus
-	(*ReadReportsRequest)(nil),             // 22: spex.peer.v1.ReadReportsRequest
-	(*ReadReportsResponse)(nil),            // 23: spex.peer.v1.ReadReportsResponse
-	(*ChangeMembershipRequest)(nil),        // 24: spex.peer.v1.ChangeMembershipRequest
-	(*ChangeMembershipResponse)(nil),       // 25: spex.peer.v1.ChangeMembershipResponse
-	(*PlacementRequest)(nil),               // 26: spex.peer.v1.PlacementRequest
-	(*PlacementResponse)(nil),              // 27: spex.peer.v1.PlacementResponse
-	(*PlacementChange)(nil),                // 28: spex.peer.v1.PlacementChange
-	(*PlacementWait)(nil),                  // 29: spex.peer.v1.PlacementWait
-	(*ReadStateRequest)(nil),               // 30: spex.peer.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),              // 31: spex.peer.v1.ReadStateResponse
-	(*v1.InitInstanceRequest)(nil),         // 32: spex.v1.InitInstanceRequest
-	(*v1.DeleteInstanceRequest)(nil),       // 33: spex.v1.DeleteInstanceRequest
-	(*v1.GetInstanceRequest)(nil),          // 34: spex.v1.GetInstanceRequest
-	(*v1.GetHistoryRequest)(nil),           // 35: spex.v1.GetHistoryRequest
-	(*v1.ListInstancesRequest)(nil),        // 36: spex.v1.ListInstancesRequest
-	(*v1.ListDeviationsRequest)(nil),       // 37: spex.v1.ListDeviationsRequest
-	(*v1.MockInstanceRequest)(nil),         // 38: spex.v1.MockInstanceRequest
-	(*v1.DeleteMatchingRequest)(nil),       // 39: spex.v1.DeleteMatchingRequest
-	(*v1.SendTestNotificationRequest)(nil), // 40: spex.v1.SendTestNotificationRequest
-	(*v11.Tally)(nil),                      // 41: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 42: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 43: spex.v1.TransitionResult
-	(*v1.StepResponse)(nil),                // 44: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 45: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 46: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 47: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 48: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 49: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 50: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 51: spex.v1.NotificationTest
-	(*v11.Command)(nil),                    // 52: spex.state.v1.Command
-	(*v12.ErrorDetail)(nil),                // 53: spex.types.v1.ErrorDetail
-	(*v11.Node)(nil),                       // 54: spex.state.v1.Node
-	(*v12.Space)(nil),                      // 55: spex.types.v1.Space
-	(*v12.Memory)(nil),                     // 56: spex.types.v1.Memory
-	(*v12.Notifications)(nil),              // 57: spex.types.v1.Notifications
-	(v12.ReportKind)(0),                    // 58: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 59: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 60: spex.v1.ReportGap
+	(*TrialRequest)(nil),                   // 3: spex.peer.v1.TrialRequest
+	(*SpecLimit)(nil),                      // 4: spex.peer.v1.SpecLimit
+	(*ReadModelsRequest)(nil),              // 5: spex.peer.v1.ReadModelsRequest
+	(*ReadModelsResponse)(nil),             // 6: spex.peer.v1.ReadModelsResponse
+	(*StepBatch)(nil),                      // 7: spex.peer.v1.StepBatch
+	(*StepBatchResult)(nil),                // 8: spex.peer.v1.StepBatchResult
+	(*ForwardResponse)(nil),                // 9: spex.peer.v1.ForwardResponse
+	(*ProposeRequest)(nil),                 // 10: spex.peer.v1.ProposeRequest
+	(*ProposeResponse)(nil),                // 11: spex.peer.v1.ProposeResponse
+	(*ReadIndexRequest)(nil),               // 12: spex.peer.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),              // 13: spex.peer.v1.ReadIndexResponse
+	(*ConfirmRequest)(nil),                 // 14: spex.peer.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),                // 15: spex.peer.v1.ConfirmResponse
+	(*PledgeRequest)(nil),                  // 16: spex.peer.v1.PledgeRequest
+	(*PledgeResponse)(nil),                 // 17: spex.peer.v1.PledgeResponse
+	(*JoinRequest)(nil),                    // 18: spex.peer.v1.JoinRequest
+	(*JoinResponse)(nil),                   // 19: spex.peer.v1.JoinResponse
+	(*StatusRequest)(nil),                  // 20: spex.peer.v1.StatusRequest
+	(*StatusResponse)(nil),                 // 21: spex.peer.v1.StatusResponse
+	(*GroupStatus)(nil),                    // 22: spex.peer.v1.GroupStatus
+	(*ReadReportsRequest)(nil),             // 23: spex.peer.v1.ReadReportsRequest
+	(*ReadReportsResponse)(nil),            // 24: spex.peer.v1.ReadReportsResponse
+	(*ChangeMembershipRequest)(nil),        // 25: spex.peer.v1.ChangeMembershipRequest
+	(*ChangeMembershipResponse)(nil),       // 26: spex.peer.v1.ChangeMembershipResponse
+	(*PlacementRequest)(nil),               // 27: spex.peer.v1.PlacementRequest
+	(*PlacementResponse)(nil),              // 28: spex.peer.v1.PlacementResponse
+	(*PlacementChange)(nil),                // 29: spex.peer.v1.PlacementChange
+	(*PlacementWait)(nil),                  // 30: spex.peer.v1.PlacementWait
+	(*ReadStateRequest)(nil),               // 31: spex.peer.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),              // 32: spex.peer.v1.ReadStateResponse
+	(*v1.InitInstanceRequest)(nil),         // 33: spex.v1.InitInstanceRequest
+	(*v1.DeleteInstanceRequest)(nil),       // 34: spex.v1.DeleteInstanceRequest
+	(*v1.GetInstanceRequest)(nil),          // 35: spex.v1.GetInstanceRequest
+	(*v1.GetHistoryRequest)(nil),           // 36: spex.v1.GetHistoryRequest
+	(*v1.ListInstancesRequest)(nil),        // 37: spex.v1.ListInstancesRequest
+	(*v1.ListDeviationsRequest)(nil),       // 38: spex.v1.ListDeviationsRequest
+	(*v1.MockInstanceRequest)(nil),         // 39: spex.v1.MockInstanceRequest
+	(*v1.DeleteMatchingRequest)(nil),       // 40: spex.v1.DeleteMatchingRequest
+	(*v1.SendTestNotificationRequest)(nil), // 41: spex.v1.SendTestNotificationRequest
+	(*v1.MigrateInstancesRequest)(nil),     // 42: spex.v1.MigrateInstancesRequest
+	(*v11.Specification)(nil),              // 43: spex.types.v1.Specification
+	(*v12.Tally)(nil),                      // 44: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 45: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 46: spex.v1.TransitionResult
+	(*v1.StepResponse)(nil),                // 47: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 48: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 49: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 50: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 51: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 52: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 53: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 54: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 55: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 56: spex.v1.MigrateInstancesResponse
+	(*v12.Command)(nil),                    // 57: spex.state.v1.Command
+	(*v11.ErrorDetail)(nil),                // 58: spex.types.v1.ErrorDetail
+	(*v12.Node)(nil),                       // 59: spex.state.v1.Node
+	(*v11.Space)(nil),                      // 60: spex.types.v1.Space
+	(*v11.Memory)(nil),                     // 61: spex.types.v1.Memory
+	(*v11.Notifications)(nil),              // 62: spex.types.v1.Notifications
+	(v11.ReportKind)(0),                    // 63: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 64: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 65: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
-	3,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
-	32, // 2: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
-	6,  // 3: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
-	33, // 4: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
-	34, // 5: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
-	35, // 6: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
-	36, // 7: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
-	37, // 8: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
-	38, // 9: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
-	39, // 10: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
-	22, // 11: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
-	4,  // 12: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
-	40, // 13: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
-	41, // 14: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	42, // 15: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	43, // 16: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	44, // 17: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
-	7,  // 18: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	45, // 19: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	46, // 20: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	47, // 21: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	48, // 22: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	49, // 23: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	50, // 24: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	23, // 25: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
-	5,  // 26: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	51, // 27: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	1,  // 28: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	52, // 29: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	53, // 30: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
-	1,  // 31: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 32: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 33: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 34: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	54, // 35: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
-	1,  // 36: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
-	21, // 37: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	55, // 38: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	56, // 39: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	57, // 40: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	58, // 41: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	59, // 42: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	60, // 43: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 44: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 45: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 46: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	28, // 47: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	28, // 48: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	28, // 49: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	29, // 50: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 51: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 52: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	9,  // 53: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	11, // 54: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	13, // 55: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	15, // 56: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	17, // 57: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	19, // 58: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	24, // 59: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	26, // 60: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	30, // 61: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	8,  // 62: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	10, // 63: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	12, // 64: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	14, // 65: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	16, // 66: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	18, // 67: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	20, // 68: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	25, // 69: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	27, // 70: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	31, // 71: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	62, // [62:72] is the sub-list for method output_type
-	52, // [52:62] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	4,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
+	33, // 2: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
+	7,  // 3: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
+	34, // 4: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
+	35, // 5: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
+	36, // 6: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
+	37, // 7: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
+	38, // 8: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
+	39, // 9: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
+	40, // 10: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
+	23, // 11: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
+	5,  // 12: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
+	41, // 13: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
+	3,  // 14: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
+	42, // 15: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
+	43, // 16: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	44, // 17: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	45, // 18: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	46, // 19: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	47, // 20: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	8,  // 21: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
+	48, // 22: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	49, // 23: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	50, // 24: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	51, // 25: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	52, // 26: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	53, // 27: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	24, // 28: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	6,  // 29: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
+	54, // 30: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	55, // 31: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	56, // 32: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	1,  // 33: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
+	57, // 34: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	58, // 35: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	1,  // 36: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 37: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 38: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 39: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
+	59, // 40: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	1,  // 41: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
+	22, // 42: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
+	60, // 43: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	61, // 44: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	62, // 45: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	63, // 46: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	64, // 47: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	65, // 48: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 49: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 50: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 51: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	29, // 52: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	29, // 53: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	29, // 54: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	30, // 55: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 56: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 57: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	10, // 58: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	12, // 59: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	14, // 60: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	16, // 61: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	18, // 62: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	20, // 63: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	25, // 64: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	27, // 65: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	31, // 66: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	9,  // 67: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	11, // 68: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	13, // 69: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	15, // 70: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	17, // 71: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	19, // 72: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	21, // 73: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	26, // 74: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	28, // 75: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	32, // 76: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	67, // [67:77] is the sub-list for method output_type
+	57, // [57:67] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -3071,8 +3223,10 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardRequest_Reports)(nil),
 		(*ForwardRequest_Models)(nil),
 		(*ForwardRequest_Notify)(nil),
+		(*ForwardRequest_Trial)(nil),
+		(*ForwardRequest_Migrate)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[7].OneofWrappers = []any{
+	file_spex_peer_v1_peer_proto_msgTypes[8].OneofWrappers = []any{
 		(*ForwardResponse_Init)(nil),
 		(*ForwardResponse_Steps)(nil),
 		(*ForwardResponse_Delete)(nil),
@@ -3084,16 +3238,18 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardResponse_Reports)(nil),
 		(*ForwardResponse_Models)(nil),
 		(*ForwardResponse_Notify)(nil),
+		(*ForwardResponse_Trial)(nil),
+		(*ForwardResponse_Migrate)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[19].OneofWrappers = []any{}
-	file_spex_peer_v1_peer_proto_msgTypes[21].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[20].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_peer_v1_peer_proto_rawDesc), len(file_spex_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -235,6 +235,7 @@ type Command struct {
 	//	*Command_DropSpecification
 	//	*Command_EndHold
 	//	*Command_FollowRestore
+	//	*Command_MigrateInstances
 	//	*Command_FormCluster
 	//	*Command_RegisterNode
 	//	*Command_MarkShardFormed
@@ -263,6 +264,7 @@ type Command struct {
 	//	*Command_EndRestore
 	//	*Command_RecordBackup
 	//	*Command_KeepNote
+	//	*Command_BeginMigration
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -485,6 +487,15 @@ func (x *Command) GetFollowRestore() *Restore {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_FollowRestore); ok {
 			return x.FollowRestore
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMigrateInstances() *MigrateInstances {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MigrateInstances); ok {
+			return x.MigrateInstances
 		}
 	}
 	return nil
@@ -742,6 +753,15 @@ func (x *Command) GetKeepNote() *Note {
 	return nil
 }
 
+func (x *Command) GetBeginMigration() *SpecKey {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_BeginMigration); ok {
+			return x.BeginMigration
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -822,6 +842,10 @@ type Command_EndHold struct {
 
 type Command_FollowRestore struct {
 	FollowRestore *Restore `protobuf:"bytes,301,opt,name=follow_restore,json=followRestore,proto3,oneof"`
+}
+
+type Command_MigrateInstances struct {
+	MigrateInstances *MigrateInstances `protobuf:"bytes,520,opt,name=migrate_instances,json=migrateInstances,proto3,oneof"`
 }
 
 type Command_FormCluster struct {
@@ -937,6 +961,11 @@ type Command_KeepNote struct {
 	KeepNote *Note `protobuf:"bytes,220,opt,name=keep_note,json=keepNote,proto3,oneof"`
 }
 
+type Command_BeginMigration struct {
+	// For the audit log only.
+	BeginMigration *SpecKey `protobuf:"bytes,521,opt,name=begin_migration,json=beginMigration,proto3,oneof"`
+}
+
 func (*Command_Lead) isCommand_Kind() {}
 
 func (*Command_StageChunk) isCommand_Kind() {}
@@ -974,6 +1003,8 @@ func (*Command_DropSpecification) isCommand_Kind() {}
 func (*Command_EndHold) isCommand_Kind() {}
 
 func (*Command_FollowRestore) isCommand_Kind() {}
+
+func (*Command_MigrateInstances) isCommand_Kind() {}
 
 func (*Command_FormCluster) isCommand_Kind() {}
 
@@ -1031,6 +1062,114 @@ func (*Command_RecordBackup) isCommand_Kind() {}
 
 func (*Command_KeepNote) isCommand_Kind() {}
 
+func (*Command_BeginMigration) isCommand_Kind() {}
+
+// MigrateInstances moves instances to a version of their specification: the first ones, as far as the work of one entry reaches.
+type MigrateInstances struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Spec          *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Instances     []*MigratedInstance    `protobuf:"bytes,2,rep,name=instances,proto3" json:"instances,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MigrateInstances) Reset() {
+	*x = MigrateInstances{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MigrateInstances) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MigrateInstances) ProtoMessage() {}
+
+func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MigrateInstances.ProtoReflect.Descriptor instead.
+func (*MigrateInstances) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *MigrateInstances) GetSpec() *SpecKey {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *MigrateInstances) GetInstances() []*MigratedInstance {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
+// MigratedInstance is an instance that moves if it still has the version.
+type MigratedInstance struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MigratedInstance) Reset() {
+	*x = MigratedInstance{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MigratedInstance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MigratedInstance) ProtoMessage() {}
+
+func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MigratedInstance.ProtoReflect.Descriptor instead.
+func (*MigratedInstance) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *MigratedInstance) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *MigratedInstance) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 // Lead is the first command of a leader's term. Once the leader has applied it, it may
 // serve requests.
 type Lead struct {
@@ -1043,7 +1182,7 @@ type Lead struct {
 
 func (x *Lead) Reset() {
 	*x = Lead{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +1194,7 @@ func (x *Lead) String() string {
 func (*Lead) ProtoMessage() {}
 
 func (x *Lead) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +1207,7 @@ func (x *Lead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lead.ProtoReflect.Descriptor instead.
 func (*Lead) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{2}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Lead) GetTerm() uint64 {
@@ -1100,7 +1239,7 @@ type StageChunk struct {
 
 func (x *StageChunk) Reset() {
 	*x = StageChunk{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1112,7 +1251,7 @@ func (x *StageChunk) String() string {
 func (*StageChunk) ProtoMessage() {}
 
 func (x *StageChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1125,7 +1264,7 @@ func (x *StageChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageChunk.ProtoReflect.Descriptor instead.
 func (*StageChunk) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{3}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StageChunk) GetUploadId() []byte {
@@ -1170,7 +1309,7 @@ type Payload struct {
 
 func (x *Payload) Reset() {
 	*x = Payload{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1321,7 @@ func (x *Payload) String() string {
 func (*Payload) ProtoMessage() {}
 
 func (x *Payload) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1334,7 @@ func (x *Payload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Payload.ProtoReflect.Descriptor instead.
 func (*Payload) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Payload) GetSource() isPayload_Source {
@@ -1250,7 +1389,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1401,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1414,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Key) GetNamespace() string {
@@ -1314,7 +1453,7 @@ type InitInstance struct {
 
 func (x *InitInstance) Reset() {
 	*x = InitInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1326,7 +1465,7 @@ func (x *InitInstance) String() string {
 func (*InitInstance) ProtoMessage() {}
 
 func (x *InitInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1339,7 +1478,7 @@ func (x *InitInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitInstance.ProtoReflect.Descriptor instead.
 func (*InitInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *InitInstance) GetKey() *Key {
@@ -1435,7 +1574,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1586,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1599,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Step) GetKey() *Key {
@@ -1565,7 +1704,7 @@ type EndHold struct {
 
 func (x *EndHold) Reset() {
 	*x = EndHold{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1716,7 @@ func (x *EndHold) String() string {
 func (*EndHold) ProtoMessage() {}
 
 func (x *EndHold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1729,7 @@ func (x *EndHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHold.ProtoReflect.Descriptor instead.
 func (*EndHold) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EndHold) GetKey() *Key {
@@ -1621,7 +1760,7 @@ type MockInstance struct {
 
 func (x *MockInstance) Reset() {
 	*x = MockInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1633,7 +1772,7 @@ func (x *MockInstance) String() string {
 func (*MockInstance) ProtoMessage() {}
 
 func (x *MockInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1646,7 +1785,7 @@ func (x *MockInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MockInstance.ProtoReflect.Descriptor instead.
 func (*MockInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *MockInstance) GetKey() *Key {
@@ -1717,7 +1856,7 @@ type StepRef struct {
 
 func (x *StepRef) Reset() {
 	*x = StepRef{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1729,7 +1868,7 @@ func (x *StepRef) String() string {
 func (*StepRef) ProtoMessage() {}
 
 func (x *StepRef) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1742,7 +1881,7 @@ func (x *StepRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRef.ProtoReflect.Descriptor instead.
 func (*StepRef) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StepRef) GetKey() *Key {
@@ -1776,7 +1915,7 @@ type RecordVerdict struct {
 
 func (x *RecordVerdict) Reset() {
 	*x = RecordVerdict{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1788,7 +1927,7 @@ func (x *RecordVerdict) String() string {
 func (*RecordVerdict) ProtoMessage() {}
 
 func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1801,7 +1940,7 @@ func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
 func (*RecordVerdict) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RecordVerdict) GetStep() *StepRef {
@@ -1830,7 +1969,7 @@ type FireTimeout struct {
 
 func (x *FireTimeout) Reset() {
 	*x = FireTimeout{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1981,7 @@ func (x *FireTimeout) String() string {
 func (*FireTimeout) ProtoMessage() {}
 
 func (x *FireTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1994,7 @@ func (x *FireTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimeout.ProtoReflect.Descriptor instead.
 func (*FireTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FireTimeout) GetStep() *StepRef {
@@ -1877,7 +2016,7 @@ type PruneInstance struct {
 
 func (x *PruneInstance) Reset() {
 	*x = PruneInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +2028,7 @@ func (x *PruneInstance) String() string {
 func (*PruneInstance) ProtoMessage() {}
 
 func (x *PruneInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +2041,7 @@ func (x *PruneInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneInstance.ProtoReflect.Descriptor instead.
 func (*PruneInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PruneInstance) GetStep() *StepRef {
@@ -1928,7 +2067,7 @@ type DeleteInstance struct {
 
 func (x *DeleteInstance) Reset() {
 	*x = DeleteInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2079,7 @@ func (x *DeleteInstance) String() string {
 func (*DeleteInstance) ProtoMessage() {}
 
 func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2092,7 @@ func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstance.ProtoReflect.Descriptor instead.
 func (*DeleteInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteInstance) GetKey() *Key {
@@ -2003,7 +2142,7 @@ type SpecKey struct {
 
 func (x *SpecKey) Reset() {
 	*x = SpecKey{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2154,7 @@ func (x *SpecKey) String() string {
 func (*SpecKey) ProtoMessage() {}
 
 func (x *SpecKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2167,7 @@ func (x *SpecKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecKey.ProtoReflect.Descriptor instead.
 func (*SpecKey) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SpecKey) GetNamespace() string {
@@ -2066,7 +2205,7 @@ type VersionedTransition struct {
 
 func (x *VersionedTransition) Reset() {
 	*x = VersionedTransition{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2217,7 @@ func (x *VersionedTransition) String() string {
 func (*VersionedTransition) ProtoMessage() {}
 
 func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2230,7 @@ func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedTransition.ProtoReflect.Descriptor instead.
 func (*VersionedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *VersionedTransition) GetTransition() *v1.Transition {
@@ -2133,7 +2272,7 @@ type ModelContent struct {
 
 func (x *ModelContent) Reset() {
 	*x = ModelContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2284,7 @@ func (x *ModelContent) String() string {
 func (*ModelContent) ProtoMessage() {}
 
 func (x *ModelContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2297,7 @@ func (x *ModelContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelContent.ProtoReflect.Descriptor instead.
 func (*ModelContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ModelContent) GetVersion() uint64 {
@@ -2212,7 +2351,7 @@ type SpecificationContent struct {
 
 func (x *SpecificationContent) Reset() {
 	*x = SpecificationContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2224,7 +2363,7 @@ func (x *SpecificationContent) String() string {
 func (*SpecificationContent) ProtoMessage() {}
 
 func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2237,7 +2376,7 @@ func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationContent.ProtoReflect.Descriptor instead.
 func (*SpecificationContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SpecificationContent) GetSpecification() *v1.Specification {
@@ -2283,7 +2422,7 @@ type FrontierTable struct {
 
 func (x *FrontierTable) Reset() {
 	*x = FrontierTable{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2434,7 @@ func (x *FrontierTable) String() string {
 func (*FrontierTable) ProtoMessage() {}
 
 func (x *FrontierTable) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2447,7 @@ func (x *FrontierTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierTable.ProtoReflect.Descriptor instead.
 func (*FrontierTable) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FrontierTable) GetActions() []string {
@@ -2345,7 +2484,7 @@ type FrontierPlace struct {
 
 func (x *FrontierPlace) Reset() {
 	*x = FrontierPlace{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2496,7 @@ func (x *FrontierPlace) String() string {
 func (*FrontierPlace) ProtoMessage() {}
 
 func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2509,7 @@ func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierPlace.ProtoReflect.Descriptor instead.
 func (*FrontierPlace) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FrontierPlace) GetActions() []uint32 {
@@ -2404,7 +2543,7 @@ type InstallSpecification struct {
 
 func (x *InstallSpecification) Reset() {
 	*x = InstallSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2416,7 +2555,7 @@ func (x *InstallSpecification) String() string {
 func (*InstallSpecification) ProtoMessage() {}
 
 func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2429,7 +2568,7 @@ func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSpecification.ProtoReflect.Descriptor instead.
 func (*InstallSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *InstallSpecification) GetSpec() *SpecKey {
@@ -2472,7 +2611,7 @@ type ExtendModel struct {
 
 func (x *ExtendModel) Reset() {
 	*x = ExtendModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2623,7 @@ func (x *ExtendModel) String() string {
 func (*ExtendModel) ProtoMessage() {}
 
 func (x *ExtendModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2636,7 @@ func (x *ExtendModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendModel.ProtoReflect.Descriptor instead.
 func (*ExtendModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ExtendModel) GetSpec() *SpecKey {
@@ -2529,7 +2668,7 @@ type SetModelMode struct {
 
 func (x *SetModelMode) Reset() {
 	*x = SetModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2680,7 @@ func (x *SetModelMode) String() string {
 func (*SetModelMode) ProtoMessage() {}
 
 func (x *SetModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2693,7 @@ func (x *SetModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModelMode.ProtoReflect.Descriptor instead.
 func (*SetModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetModelMode) GetSpec() *SpecKey {
@@ -2598,7 +2737,7 @@ type SetRetention struct {
 
 func (x *SetRetention) Reset() {
 	*x = SetRetention{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2610,7 +2749,7 @@ func (x *SetRetention) String() string {
 func (*SetRetention) ProtoMessage() {}
 
 func (x *SetRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2623,7 +2762,7 @@ func (x *SetRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetention.ProtoReflect.Descriptor instead.
 func (*SetRetention) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetRetention) GetReports() uint64 {
@@ -2659,7 +2798,7 @@ type DropSpecification struct {
 
 func (x *DropSpecification) Reset() {
 	*x = DropSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2671,7 +2810,7 @@ func (x *DropSpecification) String() string {
 func (*DropSpecification) ProtoMessage() {}
 
 func (x *DropSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2684,7 +2823,7 @@ func (x *DropSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSpecification.ProtoReflect.Descriptor instead.
 func (*DropSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DropSpecification) GetSpec() *SpecKey {
@@ -2704,7 +2843,7 @@ type AcknowledgeOutbox struct {
 
 func (x *AcknowledgeOutbox) Reset() {
 	*x = AcknowledgeOutbox{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2855,7 @@ func (x *AcknowledgeOutbox) String() string {
 func (*AcknowledgeOutbox) ProtoMessage() {}
 
 func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2868,7 @@ func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOutbox.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOutbox) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AcknowledgeOutbox) GetThrough() uint64 {
@@ -2753,7 +2892,7 @@ type OutboxItem struct {
 
 func (x *OutboxItem) Reset() {
 	*x = OutboxItem{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2904,7 @@ func (x *OutboxItem) String() string {
 func (*OutboxItem) ProtoMessage() {}
 
 func (x *OutboxItem) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2917,7 @@ func (x *OutboxItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxItem.ProtoReflect.Descriptor instead.
 func (*OutboxItem) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *OutboxItem) GetId() uint64 {
@@ -2823,7 +2962,7 @@ type Deviation struct {
 
 func (x *Deviation) Reset() {
 	*x = Deviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2835,7 +2974,7 @@ func (x *Deviation) String() string {
 func (*Deviation) ProtoMessage() {}
 
 func (x *Deviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2848,7 +2987,7 @@ func (x *Deviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deviation.ProtoReflect.Descriptor instead.
 func (*Deviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Deviation) GetVerdict() v1.Verdict {
@@ -2914,7 +3053,7 @@ type FormCluster struct {
 
 func (x *FormCluster) Reset() {
 	*x = FormCluster{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2926,7 +3065,7 @@ func (x *FormCluster) String() string {
 func (*FormCluster) ProtoMessage() {}
 
 func (x *FormCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2939,7 +3078,7 @@ func (x *FormCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormCluster.ProtoReflect.Descriptor instead.
 func (*FormCluster) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FormCluster) GetClusterId() string {
@@ -3032,7 +3171,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3044,7 +3183,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3057,7 +3196,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Settings) GetReportRetention() uint64 {
@@ -3101,7 +3240,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3113,7 +3252,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3126,7 +3265,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ChangeSettings) GetReportRetention() uint64 {
@@ -3168,7 +3307,7 @@ type RetireSpecification struct {
 
 func (x *RetireSpecification) Reset() {
 	*x = RetireSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3319,7 @@ func (x *RetireSpecification) String() string {
 func (*RetireSpecification) ProtoMessage() {}
 
 func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3332,7 @@ func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSpecification.ProtoReflect.Descriptor instead.
 func (*RetireSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RetireSpecification) GetSpec() *SpecKey {
@@ -3215,7 +3354,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3366,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3379,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SlotRange) GetFirst() uint32 {
@@ -3278,7 +3417,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3429,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3442,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Node) GetId() string {
@@ -3360,7 +3499,7 @@ type ShardPlacement struct {
 
 func (x *ShardPlacement) Reset() {
 	*x = ShardPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3372,7 +3511,7 @@ func (x *ShardPlacement) String() string {
 func (*ShardPlacement) ProtoMessage() {}
 
 func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3385,7 +3524,7 @@ func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardPlacement.ProtoReflect.Descriptor instead.
 func (*ShardPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ShardPlacement) GetShard() uint32 {
@@ -3418,7 +3557,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3430,7 +3569,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3443,7 +3582,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RegisterNode) GetNode() *Node {
@@ -3462,7 +3601,7 @@ type MarkShardFormed struct {
 
 func (x *MarkShardFormed) Reset() {
 	*x = MarkShardFormed{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3474,7 +3613,7 @@ func (x *MarkShardFormed) String() string {
 func (*MarkShardFormed) ProtoMessage() {}
 
 func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3487,7 +3626,7 @@ func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkShardFormed.ProtoReflect.Descriptor instead.
 func (*MarkShardFormed) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MarkShardFormed) GetShard() uint32 {
@@ -3508,7 +3647,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3520,7 +3659,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3533,7 +3672,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -3561,7 +3700,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3573,7 +3712,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3586,7 +3725,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ForgetNode) GetNode() string {
@@ -3607,7 +3746,7 @@ type PlaceReplica struct {
 
 func (x *PlaceReplica) Reset() {
 	*x = PlaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3619,7 +3758,7 @@ func (x *PlaceReplica) String() string {
 func (*PlaceReplica) ProtoMessage() {}
 
 func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3632,7 +3771,7 @@ func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplica.ProtoReflect.Descriptor instead.
 func (*PlaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PlaceReplica) GetShard() uint32 {
@@ -3661,7 +3800,7 @@ type UnplaceReplica struct {
 
 func (x *UnplaceReplica) Reset() {
 	*x = UnplaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3673,7 +3812,7 @@ func (x *UnplaceReplica) String() string {
 func (*UnplaceReplica) ProtoMessage() {}
 
 func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3686,7 +3825,7 @@ func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnplaceReplica.ProtoReflect.Descriptor instead.
 func (*UnplaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *UnplaceReplica) GetShard() uint32 {
@@ -3717,7 +3856,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3729,7 +3868,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3742,7 +3881,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetPlacement) GetPaused() bool {
@@ -3778,7 +3917,7 @@ type ApplySpecification struct {
 
 func (x *ApplySpecification) Reset() {
 	*x = ApplySpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3790,7 +3929,7 @@ func (x *ApplySpecification) String() string {
 func (*ApplySpecification) ProtoMessage() {}
 
 func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3803,7 +3942,7 @@ func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecification.ProtoReflect.Descriptor instead.
 func (*ApplySpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ApplySpecification) GetNamespace() string {
@@ -3838,7 +3977,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3850,7 +3989,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3863,7 +4002,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -3888,7 +4027,7 @@ type IntroduceSpecification struct {
 
 func (x *IntroduceSpecification) Reset() {
 	*x = IntroduceSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4039,7 @@ func (x *IntroduceSpecification) String() string {
 func (*IntroduceSpecification) ProtoMessage() {}
 
 func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4052,7 @@ func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceSpecification.ProtoReflect.Descriptor instead.
 func (*IntroduceSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *IntroduceSpecification) GetNamespace() string {
@@ -3952,7 +4091,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3964,7 +4103,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3977,7 +4116,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Introduction) GetSpecification() *v1.Specification {
@@ -4018,7 +4157,7 @@ type DeleteSpecification struct {
 
 func (x *DeleteSpecification) Reset() {
 	*x = DeleteSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4030,7 +4169,7 @@ func (x *DeleteSpecification) String() string {
 func (*DeleteSpecification) ProtoMessage() {}
 
 func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4043,7 +4182,7 @@ func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecification.ProtoReflect.Descriptor instead.
 func (*DeleteSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeleteSpecification) GetNamespace() string {
@@ -4073,7 +4212,7 @@ type ImportModel struct {
 
 func (x *ImportModel) Reset() {
 	*x = ImportModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4085,7 +4224,7 @@ func (x *ImportModel) String() string {
 func (*ImportModel) ProtoMessage() {}
 
 func (x *ImportModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4098,7 +4237,7 @@ func (x *ImportModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModel.ProtoReflect.Descriptor instead.
 func (*ImportModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ImportModel) GetNamespace() string {
@@ -4142,7 +4281,7 @@ type ModelImport struct {
 
 func (x *ModelImport) Reset() {
 	*x = ModelImport{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4293,7 @@ func (x *ModelImport) String() string {
 func (*ModelImport) ProtoMessage() {}
 
 func (x *ModelImport) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4306,7 @@ func (x *ModelImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelImport.ProtoReflect.Descriptor instead.
 func (*ModelImport) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ModelImport) GetTransitions() []*v1.Transition {
@@ -4238,7 +4377,7 @@ type AcceptDeviations struct {
 
 func (x *AcceptDeviations) Reset() {
 	*x = AcceptDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4389,7 @@ func (x *AcceptDeviations) String() string {
 func (*AcceptDeviations) ProtoMessage() {}
 
 func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4402,7 @@ func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviations.ProtoReflect.Descriptor instead.
 func (*AcceptDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AcceptDeviations) GetSpec() *SpecKey {
@@ -4322,7 +4461,7 @@ type RejectDeviations struct {
 
 func (x *RejectDeviations) Reset() {
 	*x = RejectDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4334,7 +4473,7 @@ func (x *RejectDeviations) String() string {
 func (*RejectDeviations) ProtoMessage() {}
 
 func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4347,7 +4486,7 @@ func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviations.ProtoReflect.Descriptor instead.
 func (*RejectDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RejectDeviations) GetSpec() *SpecKey {
@@ -4389,7 +4528,7 @@ type WithdrawAcceptances struct {
 
 func (x *WithdrawAcceptances) Reset() {
 	*x = WithdrawAcceptances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4401,7 +4540,7 @@ func (x *WithdrawAcceptances) String() string {
 func (*WithdrawAcceptances) ProtoMessage() {}
 
 func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4414,7 +4553,7 @@ func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawAcceptances.ProtoReflect.Descriptor instead.
 func (*WithdrawAcceptances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *WithdrawAcceptances) GetSpec() *SpecKey {
@@ -4442,7 +4581,7 @@ type ChangeModelMode struct {
 
 func (x *ChangeModelMode) Reset() {
 	*x = ChangeModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4454,7 +4593,7 @@ func (x *ChangeModelMode) String() string {
 func (*ChangeModelMode) ProtoMessage() {}
 
 func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4467,7 +4606,7 @@ func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeModelMode.ProtoReflect.Descriptor instead.
 func (*ChangeModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ChangeModelMode) GetSpec() *SpecKey {
@@ -4518,7 +4657,7 @@ type FinishSeal struct {
 
 func (x *FinishSeal) Reset() {
 	*x = FinishSeal{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4530,7 +4669,7 @@ func (x *FinishSeal) String() string {
 func (*FinishSeal) ProtoMessage() {}
 
 func (x *FinishSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4543,7 +4682,7 @@ func (x *FinishSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSeal.ProtoReflect.Descriptor instead.
 func (*FinishSeal) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FinishSeal) GetSpec() *SpecKey {
@@ -4583,7 +4722,7 @@ type ReportShard struct {
 
 func (x *ReportShard) Reset() {
 	*x = ReportShard{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4595,7 +4734,7 @@ func (x *ReportShard) String() string {
 func (*ReportShard) ProtoMessage() {}
 
 func (x *ReportShard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4608,7 +4747,7 @@ func (x *ReportShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShard.ProtoReflect.Descriptor instead.
 func (*ReportShard) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReportShard) GetShard() uint32 {
@@ -4658,7 +4797,7 @@ type ModelAcknowledgement struct {
 
 func (x *ModelAcknowledgement) Reset() {
 	*x = ModelAcknowledgement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4809,7 @@ func (x *ModelAcknowledgement) String() string {
 func (*ModelAcknowledgement) ProtoMessage() {}
 
 func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4683,7 +4822,7 @@ func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelAcknowledgement.ProtoReflect.Descriptor instead.
 func (*ModelAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ModelAcknowledgement) GetSpec() *SpecKey {
@@ -4714,7 +4853,7 @@ type JudgeDeviation struct {
 
 func (x *JudgeDeviation) Reset() {
 	*x = JudgeDeviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4726,7 +4865,7 @@ func (x *JudgeDeviation) String() string {
 func (*JudgeDeviation) ProtoMessage() {}
 
 func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4739,7 +4878,7 @@ func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeDeviation.ProtoReflect.Descriptor instead.
 func (*JudgeDeviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JudgeDeviation) GetSpec() *SpecKey {
@@ -4782,7 +4921,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4794,7 +4933,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4807,7 +4946,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Token) GetId() string {
@@ -4869,7 +5008,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4881,7 +5020,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4894,7 +5033,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PutToken) GetToken() *Token {
@@ -4913,7 +5052,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4925,7 +5064,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4938,7 +5077,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -4964,7 +5103,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4976,7 +5115,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4989,7 +5128,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Change) GetTime() int64 {
@@ -5063,7 +5202,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5075,7 +5214,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5088,7 +5227,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Restore) GetRevision() uint64 {
@@ -5152,7 +5291,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5164,7 +5303,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5316,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -5207,7 +5346,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5219,7 +5358,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5232,7 +5371,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -5262,7 +5401,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5274,7 +5413,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5287,7 +5426,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -5325,7 +5464,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5337,7 +5476,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5350,7 +5489,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Note) GetName() string {
@@ -5388,7 +5527,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5400,7 +5539,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5413,7 +5552,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -5448,7 +5587,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5460,7 +5599,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5473,7 +5612,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -5498,7 +5637,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xb6\x1a\n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xcb\x1b\n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
 	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12)\n" +
@@ -5522,7 +5661,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\rset_retention\x18P \x01(\v2\x1b.spex.state.v1.SetRetentionH\x00R\fsetRetention\x12Q\n" +
 	"\x12drop_specification\x18n \x01(\v2 .spex.state.v1.DropSpecificationH\x00R\x11dropSpecification\x124\n" +
 	"\bend_hold\x18\xb4\x01 \x01(\v2\x16.spex.state.v1.EndHoldH\x00R\aendHold\x12@\n" +
-	"\x0efollow_restore\x18\xad\x02 \x01(\v2\x16.spex.state.v1.RestoreH\x00R\rfollowRestore\x12?\n" +
+	"\x0efollow_restore\x18\xad\x02 \x01(\v2\x16.spex.state.v1.RestoreH\x00R\rfollowRestore\x12O\n" +
+	"\x11migrate_instances\x18\x88\x04 \x01(\v2\x1f.spex.state.v1.MigrateInstancesH\x00R\x10migrateInstances\x12?\n" +
 	"\fform_cluster\x18( \x01(\v2\x1a.spex.state.v1.FormClusterH\x00R\vformCluster\x12B\n" +
 	"\rregister_node\x18) \x01(\v2\x1b.spex.state.v1.RegisterNodeH\x00R\fregisterNode\x12L\n" +
 	"\x11mark_shard_formed\x18* \x01(\v2\x1e.spex.state.v1.MarkShardFormedH\x00R\x0fmarkShardFormed\x12T\n" +
@@ -5553,8 +5693,15 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vend_restore\x18\xaf\x02 \x01(\v2\x19.spex.state.v1.EndRestoreH\x00R\n" +
 	"endRestore\x12=\n" +
 	"\rrecord_backup\x18\xb0\x02 \x01(\v2\x15.spex.state.v1.BackupH\x00R\frecordBackup\x123\n" +
-	"\tkeep_note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\bkeepNoteB\x06\n" +
-	"\x04kind\"3\n" +
+	"\tkeep_note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\bkeepNote\x12B\n" +
+	"\x0fbegin_migration\x18\x89\x04 \x01(\v2\x16.spex.state.v1.SpecKeyH\x00R\x0ebeginMigrationB\x06\n" +
+	"\x04kind\"}\n" +
+	"\x10MigrateInstances\x12*\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12=\n" +
+	"\tinstances\x18\x02 \x03(\v2\x1f.spex.state.v1.MigratedInstanceR\tinstances\"<\n" +
+	"\x10MigratedInstance\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"3\n" +
 	"\x04Lead\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\"i\n" +
@@ -5928,213 +6075,219 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
 	(*Entry)(nil),                  // 2: spex.state.v1.Entry
 	(*Command)(nil),                // 3: spex.state.v1.Command
-	(*Lead)(nil),                   // 4: spex.state.v1.Lead
-	(*StageChunk)(nil),             // 5: spex.state.v1.StageChunk
-	(*Payload)(nil),                // 6: spex.state.v1.Payload
-	(*Key)(nil),                    // 7: spex.state.v1.Key
-	(*InitInstance)(nil),           // 8: spex.state.v1.InitInstance
-	(*Step)(nil),                   // 9: spex.state.v1.Step
-	(*EndHold)(nil),                // 10: spex.state.v1.EndHold
-	(*MockInstance)(nil),           // 11: spex.state.v1.MockInstance
-	(*StepRef)(nil),                // 12: spex.state.v1.StepRef
-	(*RecordVerdict)(nil),          // 13: spex.state.v1.RecordVerdict
-	(*FireTimeout)(nil),            // 14: spex.state.v1.FireTimeout
-	(*PruneInstance)(nil),          // 15: spex.state.v1.PruneInstance
-	(*DeleteInstance)(nil),         // 16: spex.state.v1.DeleteInstance
-	(*SpecKey)(nil),                // 17: spex.state.v1.SpecKey
-	(*VersionedTransition)(nil),    // 18: spex.state.v1.VersionedTransition
-	(*ModelContent)(nil),           // 19: spex.state.v1.ModelContent
-	(*SpecificationContent)(nil),   // 20: spex.state.v1.SpecificationContent
-	(*FrontierTable)(nil),          // 21: spex.state.v1.FrontierTable
-	(*FrontierPlace)(nil),          // 22: spex.state.v1.FrontierPlace
-	(*InstallSpecification)(nil),   // 23: spex.state.v1.InstallSpecification
-	(*ExtendModel)(nil),            // 24: spex.state.v1.ExtendModel
-	(*SetModelMode)(nil),           // 25: spex.state.v1.SetModelMode
-	(*SetRetention)(nil),           // 26: spex.state.v1.SetRetention
-	(*DropSpecification)(nil),      // 27: spex.state.v1.DropSpecification
-	(*AcknowledgeOutbox)(nil),      // 28: spex.state.v1.AcknowledgeOutbox
-	(*OutboxItem)(nil),             // 29: spex.state.v1.OutboxItem
-	(*Deviation)(nil),              // 30: spex.state.v1.Deviation
-	(*FormCluster)(nil),            // 31: spex.state.v1.FormCluster
-	(*Settings)(nil),               // 32: spex.state.v1.Settings
-	(*ChangeSettings)(nil),         // 33: spex.state.v1.ChangeSettings
-	(*RetireSpecification)(nil),    // 34: spex.state.v1.RetireSpecification
-	(*SlotRange)(nil),              // 35: spex.state.v1.SlotRange
-	(*Node)(nil),                   // 36: spex.state.v1.Node
-	(*ShardPlacement)(nil),         // 37: spex.state.v1.ShardPlacement
-	(*RegisterNode)(nil),           // 38: spex.state.v1.RegisterNode
-	(*MarkShardFormed)(nil),        // 39: spex.state.v1.MarkShardFormed
-	(*SetNodeState)(nil),           // 40: spex.state.v1.SetNodeState
-	(*ForgetNode)(nil),             // 41: spex.state.v1.ForgetNode
-	(*PlaceReplica)(nil),           // 42: spex.state.v1.PlaceReplica
-	(*UnplaceReplica)(nil),         // 43: spex.state.v1.UnplaceReplica
-	(*SetPlacement)(nil),           // 44: spex.state.v1.SetPlacement
-	(*ApplySpecification)(nil),     // 45: spex.state.v1.ApplySpecification
-	(*RaiseFeatureLevel)(nil),      // 46: spex.state.v1.RaiseFeatureLevel
-	(*IntroduceSpecification)(nil), // 47: spex.state.v1.IntroduceSpecification
-	(*Introduction)(nil),           // 48: spex.state.v1.Introduction
-	(*DeleteSpecification)(nil),    // 49: spex.state.v1.DeleteSpecification
-	(*ImportModel)(nil),            // 50: spex.state.v1.ImportModel
-	(*ModelImport)(nil),            // 51: spex.state.v1.ModelImport
-	(*AcceptDeviations)(nil),       // 52: spex.state.v1.AcceptDeviations
-	(*RejectDeviations)(nil),       // 53: spex.state.v1.RejectDeviations
-	(*WithdrawAcceptances)(nil),    // 54: spex.state.v1.WithdrawAcceptances
-	(*ChangeModelMode)(nil),        // 55: spex.state.v1.ChangeModelMode
-	(*FinishSeal)(nil),             // 56: spex.state.v1.FinishSeal
-	(*ReportShard)(nil),            // 57: spex.state.v1.ReportShard
-	(*ModelAcknowledgement)(nil),   // 58: spex.state.v1.ModelAcknowledgement
-	(*JudgeDeviation)(nil),         // 59: spex.state.v1.JudgeDeviation
-	(*Token)(nil),                  // 60: spex.state.v1.Token
-	(*PutToken)(nil),               // 61: spex.state.v1.PutToken
-	(*RevokeToken)(nil),            // 62: spex.state.v1.RevokeToken
-	(*Change)(nil),                 // 63: spex.state.v1.Change
-	(*Restore)(nil),                // 64: spex.state.v1.Restore
-	(*EndRestore)(nil),             // 65: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 66: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 67: spex.state.v1.Backup
-	(*Note)(nil),                   // 68: spex.state.v1.Note
-	(*Erasure)(nil),                // 69: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 70: spex.state.v1.ErasedInstance
-	nil,                            // 71: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 72: spex.state.v1.MockInstance.MetaEntry
-	(*v1.Judgement)(nil),           // 73: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 74: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 75: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 76: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 77: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 78: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 79: spex.types.v1.Grant
+	(*MigrateInstances)(nil),       // 4: spex.state.v1.MigrateInstances
+	(*MigratedInstance)(nil),       // 5: spex.state.v1.MigratedInstance
+	(*Lead)(nil),                   // 6: spex.state.v1.Lead
+	(*StageChunk)(nil),             // 7: spex.state.v1.StageChunk
+	(*Payload)(nil),                // 8: spex.state.v1.Payload
+	(*Key)(nil),                    // 9: spex.state.v1.Key
+	(*InitInstance)(nil),           // 10: spex.state.v1.InitInstance
+	(*Step)(nil),                   // 11: spex.state.v1.Step
+	(*EndHold)(nil),                // 12: spex.state.v1.EndHold
+	(*MockInstance)(nil),           // 13: spex.state.v1.MockInstance
+	(*StepRef)(nil),                // 14: spex.state.v1.StepRef
+	(*RecordVerdict)(nil),          // 15: spex.state.v1.RecordVerdict
+	(*FireTimeout)(nil),            // 16: spex.state.v1.FireTimeout
+	(*PruneInstance)(nil),          // 17: spex.state.v1.PruneInstance
+	(*DeleteInstance)(nil),         // 18: spex.state.v1.DeleteInstance
+	(*SpecKey)(nil),                // 19: spex.state.v1.SpecKey
+	(*VersionedTransition)(nil),    // 20: spex.state.v1.VersionedTransition
+	(*ModelContent)(nil),           // 21: spex.state.v1.ModelContent
+	(*SpecificationContent)(nil),   // 22: spex.state.v1.SpecificationContent
+	(*FrontierTable)(nil),          // 23: spex.state.v1.FrontierTable
+	(*FrontierPlace)(nil),          // 24: spex.state.v1.FrontierPlace
+	(*InstallSpecification)(nil),   // 25: spex.state.v1.InstallSpecification
+	(*ExtendModel)(nil),            // 26: spex.state.v1.ExtendModel
+	(*SetModelMode)(nil),           // 27: spex.state.v1.SetModelMode
+	(*SetRetention)(nil),           // 28: spex.state.v1.SetRetention
+	(*DropSpecification)(nil),      // 29: spex.state.v1.DropSpecification
+	(*AcknowledgeOutbox)(nil),      // 30: spex.state.v1.AcknowledgeOutbox
+	(*OutboxItem)(nil),             // 31: spex.state.v1.OutboxItem
+	(*Deviation)(nil),              // 32: spex.state.v1.Deviation
+	(*FormCluster)(nil),            // 33: spex.state.v1.FormCluster
+	(*Settings)(nil),               // 34: spex.state.v1.Settings
+	(*ChangeSettings)(nil),         // 35: spex.state.v1.ChangeSettings
+	(*RetireSpecification)(nil),    // 36: spex.state.v1.RetireSpecification
+	(*SlotRange)(nil),              // 37: spex.state.v1.SlotRange
+	(*Node)(nil),                   // 38: spex.state.v1.Node
+	(*ShardPlacement)(nil),         // 39: spex.state.v1.ShardPlacement
+	(*RegisterNode)(nil),           // 40: spex.state.v1.RegisterNode
+	(*MarkShardFormed)(nil),        // 41: spex.state.v1.MarkShardFormed
+	(*SetNodeState)(nil),           // 42: spex.state.v1.SetNodeState
+	(*ForgetNode)(nil),             // 43: spex.state.v1.ForgetNode
+	(*PlaceReplica)(nil),           // 44: spex.state.v1.PlaceReplica
+	(*UnplaceReplica)(nil),         // 45: spex.state.v1.UnplaceReplica
+	(*SetPlacement)(nil),           // 46: spex.state.v1.SetPlacement
+	(*ApplySpecification)(nil),     // 47: spex.state.v1.ApplySpecification
+	(*RaiseFeatureLevel)(nil),      // 48: spex.state.v1.RaiseFeatureLevel
+	(*IntroduceSpecification)(nil), // 49: spex.state.v1.IntroduceSpecification
+	(*Introduction)(nil),           // 50: spex.state.v1.Introduction
+	(*DeleteSpecification)(nil),    // 51: spex.state.v1.DeleteSpecification
+	(*ImportModel)(nil),            // 52: spex.state.v1.ImportModel
+	(*ModelImport)(nil),            // 53: spex.state.v1.ModelImport
+	(*AcceptDeviations)(nil),       // 54: spex.state.v1.AcceptDeviations
+	(*RejectDeviations)(nil),       // 55: spex.state.v1.RejectDeviations
+	(*WithdrawAcceptances)(nil),    // 56: spex.state.v1.WithdrawAcceptances
+	(*ChangeModelMode)(nil),        // 57: spex.state.v1.ChangeModelMode
+	(*FinishSeal)(nil),             // 58: spex.state.v1.FinishSeal
+	(*ReportShard)(nil),            // 59: spex.state.v1.ReportShard
+	(*ModelAcknowledgement)(nil),   // 60: spex.state.v1.ModelAcknowledgement
+	(*JudgeDeviation)(nil),         // 61: spex.state.v1.JudgeDeviation
+	(*Token)(nil),                  // 62: spex.state.v1.Token
+	(*PutToken)(nil),               // 63: spex.state.v1.PutToken
+	(*RevokeToken)(nil),            // 64: spex.state.v1.RevokeToken
+	(*Change)(nil),                 // 65: spex.state.v1.Change
+	(*Restore)(nil),                // 66: spex.state.v1.Restore
+	(*EndRestore)(nil),             // 67: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 68: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 69: spex.state.v1.Backup
+	(*Note)(nil),                   // 70: spex.state.v1.Note
+	(*Erasure)(nil),                // 71: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 72: spex.state.v1.ErasedInstance
+	nil,                            // 73: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 74: spex.state.v1.MockInstance.MetaEntry
+	(*v1.Judgement)(nil),           // 75: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 76: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 77: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 78: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 79: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 80: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 81: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
-	4,   // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
-	5,   // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	66,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	69,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
-	8,   // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
-	9,   // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	13,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	16,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	23,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	24,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	25,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	28,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	11,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	14,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	15,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	26,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	27,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	10,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	64,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
-	31,  // 20: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	38,  // 21: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	39,  // 22: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	45,  // 23: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	49,  // 24: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	50,  // 25: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	55,  // 26: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	57,  // 27: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	59,  // 28: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	52,  // 29: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	53,  // 30: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	54,  // 31: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	33,  // 32: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	34,  // 33: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	40,  // 34: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	41,  // 35: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	42,  // 36: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	43,  // 37: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	44,  // 38: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	46,  // 39: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	47,  // 40: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	56,  // 41: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	61,  // 42: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	62,  // 43: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	64,  // 44: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	65,  // 45: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	67,  // 46: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	68,  // 47: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	7,   // 48: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	71,  // 49: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	7,   // 50: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	7,   // 51: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	7,   // 52: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	72,  // 53: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	7,   // 54: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	12,  // 55: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	73,  // 56: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	12,  // 57: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	12,  // 58: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	7,   // 59: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	74,  // 60: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	18,  // 61: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	74,  // 62: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	75,  // 63: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	19,  // 64: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	21,  // 65: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	22,  // 66: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	17,  // 67: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 68: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	76,  // 69: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	17,  // 70: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 71: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	17,  // 72: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 73: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	17,  // 74: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	17,  // 75: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 76: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	30,  // 77: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	77,  // 78: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	12,  // 79: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	36,  // 80: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	37,  // 81: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	35,  // 82: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	32,  // 83: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	17,  // 84: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	36,  // 85: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 86: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	6,   // 87: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	6,   // 88: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	75,  // 89: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	74,  // 90: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	74,  // 91: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	6,   // 92: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	74,  // 93: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	74,  // 94: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	74,  // 95: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	17,  // 96: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 97: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	17,  // 98: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 99: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	17,  // 100: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	17,  // 101: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 102: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	17,  // 103: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 104: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	29,  // 105: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	58,  // 106: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	17,  // 107: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	17,  // 108: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	17,  // 109: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 110: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	78,  // 111: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	79,  // 112: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	60,  // 113: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 114: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	32,  // 115: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	6,   // 116: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	70,  // 117: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	118, // [118:118] is the sub-list for method output_type
-	118, // [118:118] is the sub-list for method input_type
-	118, // [118:118] is the sub-list for extension type_name
-	118, // [118:118] is the sub-list for extension extendee
-	0,   // [0:118] is the sub-list for field type_name
+	6,   // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
+	7,   // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
+	68,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	71,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	10,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
+	11,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
+	15,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	18,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	25,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	26,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	27,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	30,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	13,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	16,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	17,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	28,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	29,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	12,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	66,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	4,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
+	33,  // 21: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	40,  // 22: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	41,  // 23: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	47,  // 24: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	51,  // 25: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	52,  // 26: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	57,  // 27: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	59,  // 28: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	61,  // 29: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	54,  // 30: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	55,  // 31: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	56,  // 32: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	35,  // 33: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	36,  // 34: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	42,  // 35: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	43,  // 36: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	44,  // 37: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	45,  // 38: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	46,  // 39: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	48,  // 40: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	49,  // 41: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	58,  // 42: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	63,  // 43: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	64,  // 44: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	66,  // 45: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	67,  // 46: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	69,  // 47: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	70,  // 48: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	19,  // 49: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	19,  // 50: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	5,   // 51: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	9,   // 52: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	73,  // 53: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	9,   // 54: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	9,   // 55: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	9,   // 56: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	74,  // 57: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	9,   // 58: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	14,  // 59: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	75,  // 60: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	14,  // 61: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	14,  // 62: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	9,   // 63: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	76,  // 64: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	20,  // 65: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	76,  // 66: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	77,  // 67: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	21,  // 68: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	23,  // 69: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	24,  // 70: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	19,  // 71: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	8,   // 72: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	78,  // 73: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	19,  // 74: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	8,   // 75: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	19,  // 76: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	78,  // 77: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	19,  // 78: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 79: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 80: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	32,  // 81: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	79,  // 82: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	14,  // 83: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	38,  // 84: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	39,  // 85: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	37,  // 86: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	34,  // 87: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	19,  // 88: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	38,  // 89: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 90: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	8,   // 91: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	8,   // 92: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	77,  // 93: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	76,  // 94: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	76,  // 95: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	8,   // 96: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	76,  // 97: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	76,  // 98: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	76,  // 99: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	19,  // 100: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 101: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	19,  // 102: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 103: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	19,  // 104: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 105: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	78,  // 106: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	19,  // 107: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	8,   // 108: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	31,  // 109: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	60,  // 110: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	19,  // 111: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	19,  // 112: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 113: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	76,  // 114: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	80,  // 115: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	81,  // 116: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	62,  // 117: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 118: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	34,  // 119: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	8,   // 120: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	72,  // 121: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	122, // [122:122] is the sub-list for method output_type
+	122, // [122:122] is the sub-list for method input_type
+	122, // [122:122] is the sub-list for extension type_name
+	122, // [122:122] is the sub-list for extension extendee
+	0,   // [0:122] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -6162,6 +6315,7 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_DropSpecification)(nil),
 		(*Command_EndHold)(nil),
 		(*Command_FollowRestore)(nil),
+		(*Command_MigrateInstances)(nil),
 		(*Command_FormCluster)(nil),
 		(*Command_RegisterNode)(nil),
 		(*Command_MarkShardFormed)(nil),
@@ -6190,20 +6344,21 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_EndRestore)(nil),
 		(*Command_RecordBackup)(nil),
 		(*Command_KeepNote)(nil),
+		(*Command_BeginMigration)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[4].OneofWrappers = []any{
+	file_spex_state_v1_command_proto_msgTypes[6].OneofWrappers = []any{
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[31].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[42].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[33].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[44].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   71,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1665,9 +1665,11 @@ type InstanceRecord struct {
 	AheadTimes  []int64  `protobuf:"varint,70,rep,packed,name=ahead_times,json=aheadTimes,proto3" json:"ahead_times,omitempty"`
 	AheadHashes []uint64 `protobuf:"fixed64,71,rep,packed,name=ahead_hashes,json=aheadHashes,proto3" json:"ahead_hashes,omitempty"`
 	// The worst conformance of the steps from feature level 5 on; empty if all were ok.
-	Conformance   string            `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
-	Lost          []*LostStepRecord `protobuf:"bytes,231,rep,name=lost,proto3" json:"lost,omitempty"`
-	Rules         *RuleState        `protobuf:"bytes,500,opt,name=rules,proto3" json:"rules,omitempty"`
+	Conformance string            `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	Lost        []*LostStepRecord `protobuf:"bytes,231,rep,name=lost,proto3" json:"lost,omitempty"`
+	Rules       *RuleState        `protobuf:"bytes,500,opt,name=rules,proto3" json:"rules,omitempty"`
+	// The oldest first.
+	Earlier       []*EarlierVersion `protobuf:"bytes,520,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1877,6 +1879,92 @@ func (x *InstanceRecord) GetRules() *RuleState {
 	return nil
 }
 
+func (x *InstanceRecord) GetEarlier() []*EarlierVersion {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+// EarlierVersion is a version from which an instance was migrated.
+type EarlierVersion struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// The last step before the migration.
+	LastSeq       uint64                `protobuf:"varint,2,opt,name=last_seq,json=lastSeq,proto3" json:"last_seq,omitempty"`
+	RunViolations []*RunViolationRecord `protobuf:"bytes,3,rep,name=run_violations,json=runViolations,proto3" json:"run_violations,omitempty"`
+	// What the outcomes of the steps need once the version is retired: the deviations that it specified, and its policy.
+	Specified     []*v1.Transition `protobuf:"bytes,4,rep,name=specified,proto3" json:"specified,omitempty"`
+	ErrorPolicy   *v1.ErrorPolicy  `protobuf:"bytes,5,opt,name=error_policy,json=errorPolicy,proto3" json:"error_policy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlierVersion) Reset() {
+	*x = EarlierVersion{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlierVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlierVersion) ProtoMessage() {}
+
+func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlierVersion.ProtoReflect.Descriptor instead.
+func (*EarlierVersion) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *EarlierVersion) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *EarlierVersion) GetLastSeq() uint64 {
+	if x != nil {
+		return x.LastSeq
+	}
+	return 0
+}
+
+func (x *EarlierVersion) GetRunViolations() []*RunViolationRecord {
+	if x != nil {
+		return x.RunViolations
+	}
+	return nil
+}
+
+func (x *EarlierVersion) GetSpecified() []*v1.Transition {
+	if x != nil {
+		return x.Specified
+	}
+	return nil
+}
+
+func (x *EarlierVersion) GetErrorPolicy() *v1.ErrorPolicy {
+	if x != nil {
+		return x.ErrorPolicy
+	}
+	return nil
+}
+
 // RuleState is what the rules and the timeouts of states remember about an instance. In a set of rules, bit n stands for rule n.
 type RuleState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1899,7 +1987,7 @@ type RuleState struct {
 
 func (x *RuleState) Reset() {
 	*x = RuleState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +1999,7 @@ func (x *RuleState) String() string {
 func (*RuleState) ProtoMessage() {}
 
 func (x *RuleState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2012,7 @@ func (x *RuleState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleState.ProtoReflect.Descriptor instead.
 func (*RuleState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RuleState) GetTotals() []byte {
@@ -1998,14 +2086,17 @@ type RuleDeadline struct {
 	Due      int64 `protobuf:"varint,6,opt,name=due,proto3" json:"due,omitempty"`
 	EventDue int64 `protobuf:"varint,7,opt,name=event_due,json=eventDue,proto3" json:"event_due,omitempty"`
 	// It was reported, and stays so that a late step can withdraw the finding.
-	Overdue       bool `protobuf:"varint,8,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	Overdue bool `protobuf:"varint,8,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	// For a deadline that was overdue at a migration: the version that reported it, or that none did.
+	ReportedBy    uint64 `protobuf:"varint,520,opt,name=reported_by,json=reportedBy,proto3" json:"reported_by,omitempty"`
+	Unreported    bool   `protobuf:"varint,521,opt,name=unreported,proto3" json:"unreported,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2108,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2121,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -2089,6 +2180,20 @@ func (x *RuleDeadline) GetOverdue() bool {
 	return false
 }
 
+func (x *RuleDeadline) GetReportedBy() uint64 {
+	if x != nil {
+		return x.ReportedBy
+	}
+	return 0
+}
+
+func (x *RuleDeadline) GetUnreported() bool {
+	if x != nil {
+		return x.Unreported
+	}
+	return false
+}
+
 // LostStepRecord is a held step that could not be applied.
 type LostStepRecord struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2106,7 +2211,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2223,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2236,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -2197,7 +2302,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2314,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2327,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -2307,7 +2412,7 @@ type StepRecord struct {
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2319,7 +2424,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2332,7 +2437,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -2407,7 +2512,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2419,7 +2524,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2432,7 +2537,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -2461,7 +2566,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2578,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2591,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -2568,7 +2673,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2685,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2698,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -2624,7 +2729,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2741,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2754,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -2726,7 +2831,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2843,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2856,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -2780,7 +2885,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +2897,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +2910,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -2868,7 +2973,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2880,7 +2985,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2893,7 +2998,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -3053,7 +3158,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3170,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3183,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -3147,7 +3252,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3264,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3277,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -3290,7 +3395,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3407,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3420,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -3393,7 +3498,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3405,7 +3510,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3418,7 +3523,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -3516,7 +3621,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3633,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3646,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -3570,7 +3675,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3687,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3700,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -3624,7 +3729,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3636,7 +3741,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3649,7 +3754,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -3678,7 +3783,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3690,7 +3795,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3703,7 +3808,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -3878,7 +3983,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"incomplete\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\x9a\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xd4\a\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -3909,7 +4014,14 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\fahead_hashes\x18G \x03(\x06R\vaheadHashes\x12!\n" +
 	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x122\n" +
 	"\x04lost\x18\xe7\x01 \x03(\v2\x1d.spex.state.v1.LostStepRecordR\x04lost\x12/\n" +
-	"\x05rules\x18\xf4\x03 \x01(\v2\x18.spex.state.v1.RuleStateR\x05rules\"\xfd\x01\n" +
+	"\x05rules\x18\xf4\x03 \x01(\v2\x18.spex.state.v1.RuleStateR\x05rules\x128\n" +
+	"\aearlier\x18\x88\x04 \x03(\v2\x1d.spex.state.v1.EarlierVersionR\aearlier\"\x87\x02\n" +
+	"\x0eEarlierVersion\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x19\n" +
+	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +
+	"\x0erun_violations\x18\x03 \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\x127\n" +
+	"\tspecified\x18\x04 \x03(\v2\x19.spex.types.v1.TransitionR\tspecified\x12=\n" +
+	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xfd\x01\n" +
 	"\tRuleState\x12\x16\n" +
 	"\x06totals\x18\x01 \x01(\fR\x06totals\x129\n" +
 	"\tdeadlines\x18\x02 \x03(\v2\x1b.spex.state.v1.RuleDeadlineR\tdeadlines\x12\x1e\n" +
@@ -3921,7 +4033,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tunchecked\x18\x06 \x01(\x04R\tunchecked\x12\x12\n" +
 	"\x04late\x18\a \x01(\x04R\x04late\x12\x1f\n" +
 	"\vevent_clock\x18\b \x01(\bR\n" +
-	"eventClock\"\xbf\x01\n" +
+	"eventClock\"\x82\x02\n" +
 	"\fRuleDeadline\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\x11R\x04rule\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -3930,7 +4042,12 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06within\x18\x05 \x01(\x03R\x06within\x12\x10\n" +
 	"\x03due\x18\x06 \x01(\x03R\x03due\x12\x1b\n" +
 	"\tevent_due\x18\a \x01(\x03R\beventDue\x12\x18\n" +
-	"\aoverdue\x18\b \x01(\bR\aoverdue\"\xed\x01\n" +
+	"\aoverdue\x18\b \x01(\bR\aoverdue\x12 \n" +
+	"\vreported_by\x18\x88\x04 \x01(\x04R\n" +
+	"reportedBy\x12\x1f\n" +
+	"\n" +
+	"unreported\x18\x89\x04 \x01(\bR\n" +
+	"unreported\"\xed\x01\n" +
 	"\x0eLostStepRecord\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x129\n" +
@@ -4108,7 +4225,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -4123,58 +4240,60 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*Tally)(nil),               // 10: spex.state.v1.Tally
 	(*MetaEntry)(nil),           // 11: spex.state.v1.MetaEntry
 	(*InstanceRecord)(nil),      // 12: spex.state.v1.InstanceRecord
-	(*RuleState)(nil),           // 13: spex.state.v1.RuleState
-	(*RuleDeadline)(nil),        // 14: spex.state.v1.RuleDeadline
-	(*LostStepRecord)(nil),      // 15: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 16: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 17: spex.state.v1.StepRecord
-	(*HistoryRecord)(nil),       // 18: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 19: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 20: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 21: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 22: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 23: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 24: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 25: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 26: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 27: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 28: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 29: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 30: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 31: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 32: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 33: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 34: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 35: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 36: spex.state.v1.Token
-	(*Change)(nil),              // 37: spex.state.v1.Change
-	(*Note)(nil),                // 38: spex.state.v1.Note
-	(*Restore)(nil),             // 39: spex.state.v1.Restore
-	(*SlotRange)(nil),           // 40: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 41: spex.state.v1.Settings
-	(*Backup)(nil),              // 42: spex.state.v1.Backup
-	(*SpecKey)(nil),             // 43: spex.state.v1.SpecKey
-	(*v1.Specification)(nil),    // 44: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 45: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 46: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 47: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 48: spex.state.v1.VersionedTransition
-	(*v1.Transition)(nil),       // 49: spex.types.v1.Transition
-	(v1.Verdict)(0),             // 50: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 51: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 52: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 53: spex.types.v1.Consequences
-	(*Key)(nil),                 // 54: spex.state.v1.Key
-	(v1.LossReason)(0),          // 55: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 56: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 57: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 58: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 59: spex.types.v1.Finding
-	(*Step)(nil),                // 60: spex.state.v1.Step
-	(v1.ReportKind)(0),          // 61: spex.types.v1.ReportKind
-	(v1.ModelEventKind)(0),      // 62: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 63: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 64: spex.state.v1.Erasure
+	(*EarlierVersion)(nil),      // 13: spex.state.v1.EarlierVersion
+	(*RuleState)(nil),           // 14: spex.state.v1.RuleState
+	(*RuleDeadline)(nil),        // 15: spex.state.v1.RuleDeadline
+	(*LostStepRecord)(nil),      // 16: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 17: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 18: spex.state.v1.StepRecord
+	(*HistoryRecord)(nil),       // 19: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 20: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 21: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 22: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 23: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 24: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 25: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 26: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 27: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 28: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 29: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 30: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 31: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 32: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 33: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 34: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 35: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 36: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 37: spex.state.v1.Token
+	(*Change)(nil),              // 38: spex.state.v1.Change
+	(*Note)(nil),                // 39: spex.state.v1.Note
+	(*Restore)(nil),             // 40: spex.state.v1.Restore
+	(*SlotRange)(nil),           // 41: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 42: spex.state.v1.Settings
+	(*Backup)(nil),              // 43: spex.state.v1.Backup
+	(*SpecKey)(nil),             // 44: spex.state.v1.SpecKey
+	(*v1.Specification)(nil),    // 45: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 46: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 47: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 48: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 49: spex.state.v1.VersionedTransition
+	(*v1.Transition)(nil),       // 50: spex.types.v1.Transition
+	(v1.Verdict)(0),             // 51: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 52: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 53: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 54: spex.types.v1.Consequences
+	(*Key)(nil),                 // 55: spex.state.v1.Key
+	(*v1.ErrorPolicy)(nil),      // 56: spex.types.v1.ErrorPolicy
+	(v1.LossReason)(0),          // 57: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 58: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 59: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 60: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 61: spex.types.v1.Finding
+	(*Step)(nil),                // 62: spex.state.v1.Step
+	(v1.ReportKind)(0),          // 63: spex.types.v1.ReportKind
+	(v1.ModelEventKind)(0),      // 64: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 65: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 66: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	2,  // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -4184,99 +4303,103 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	7,  // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	8,  // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	12, // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	18, // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	20, // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	21, // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	33, // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	24, // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	34, // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	35, // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	25, // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	26, // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	27, // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	28, // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	29, // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	19, // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	21, // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	22, // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	34, // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	25, // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	35, // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	36, // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	26, // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	27, // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	28, // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	29, // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	30, // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	9,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	22, // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	36, // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	37, // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	38, // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	31, // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	32, // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
-	39, // 26: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	40, // 27: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	41, // 28: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	39, // 29: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	42, // 30: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	43, // 31: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	44, // 32: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	45, // 33: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	46, // 34: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	23, // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	37, // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	38, // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	39, // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	32, // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	33, // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	40, // 26: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	41, // 27: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	42, // 28: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	40, // 29: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	43, // 30: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	44, // 31: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	45, // 32: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	46, // 33: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	47, // 34: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	6,  // 35: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	47, // 36: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	48, // 36: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
 	0,  // 37: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	48, // 38: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	49, // 39: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	50, // 40: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	51, // 41: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	51, // 42: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	52, // 43: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	16, // 44: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	53, // 45: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	49, // 38: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	50, // 39: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	51, // 40: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	52, // 41: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	52, // 42: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	53, // 43: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	17, // 44: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	54, // 45: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
 	10, // 46: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	49, // 47: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	54, // 48: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	43, // 49: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	50, // 47: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	55, // 48: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	44, // 49: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
 	11, // 50: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	16, // 51: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	15, // 52: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	13, // 53: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	14, // 54: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	49, // 55: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	55, // 56: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	56, // 57: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	49, // 58: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	50, // 59: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	57, // 60: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	58, // 61: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	59, // 62: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	17, // 63: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	50, // 64: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	19, // 65: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	51, // 66: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	43, // 67: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	49, // 68: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	16, // 69: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	54, // 70: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	23, // 71: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	60, // 72: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	43, // 73: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	51, // 74: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	49, // 75: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	57, // 76: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	61, // 77: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	45, // 78: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	16, // 79: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	52, // 80: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	58, // 81: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	15, // 82: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	59, // 83: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	43, // 84: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	44, // 85: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	43, // 86: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	45, // 87: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	49, // 88: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	62, // 89: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	49, // 90: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	63, // 91: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,  // 92: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	43, // 93: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	64, // 94: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	95, // [95:95] is the sub-list for method output_type
-	95, // [95:95] is the sub-list for method input_type
-	95, // [95:95] is the sub-list for extension type_name
-	95, // [95:95] is the sub-list for extension extendee
-	0,  // [0:95] is the sub-list for field type_name
+	17, // 51: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	16, // 52: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	14, // 53: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	13, // 54: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	17, // 55: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	50, // 56: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	56, // 57: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	15, // 58: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	50, // 59: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	57, // 60: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	58, // 61: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	50, // 62: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	51, // 63: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	59, // 64: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	60, // 65: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	61, // 66: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	18, // 67: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	51, // 68: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	20, // 69: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	52, // 70: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	44, // 71: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	50, // 72: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	17, // 73: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	55, // 74: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	24, // 75: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	62, // 76: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	44, // 77: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	52, // 78: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	50, // 79: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	59, // 80: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	63, // 81: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	46, // 82: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	17, // 83: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	53, // 84: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	60, // 85: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	16, // 86: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	61, // 87: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	44, // 88: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	45, // 89: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	44, // 90: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	46, // 91: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	50, // 92: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	64, // 93: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	50, // 94: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	65, // 95: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,  // 96: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	44, // 97: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	66, // 98: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	99, // [99:99] is the sub-list for method output_type
+	99, // [99:99] is the sub-list for method input_type
+	99, // [99:99] is the sub-list for extension type_name
+	99, // [99:99] is the sub-list for extension extendee
+	0,  // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -4319,7 +4442,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

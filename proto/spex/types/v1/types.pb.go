@@ -1861,7 +1861,9 @@ type Finding struct {
 	// The requests that the step had waited for in vain.
 	MissingCauses []string `protobuf:"bytes,14,rep,name=missing_causes,json=missingCauses,proto3" json:"missing_causes,omitempty"`
 	// All this in words. It is not stored.
-	Explanation   string `protobuf:"bytes,15,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	Explanation string `protobuf:"bytes,15,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// The version that has the deadline, if the instance was migrated between the step and the finding; else 0.
+	SpecVersion   uint64 `protobuf:"varint,520,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1999,6 +2001,13 @@ func (x *Finding) GetExplanation() string {
 		return x.Explanation
 	}
 	return ""
+}
+
+func (x *Finding) GetSpecVersion() uint64 {
+	if x != nil {
+		return x.SpecVersion
+	}
+	return 0
 }
 
 // RuleCounts says how often a rule was applied.
@@ -3102,7 +3111,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xf1\x03\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\x95\x04\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -3119,7 +3128,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04text\x18\f \x01(\tR\x04text\x12\x1b\n" +
 	"\tfield_seq\x18\r \x01(\x04R\bfieldSeq\x12%\n" +
 	"\x0emissing_causes\x18\x0e \x03(\tR\rmissingCauses\x12 \n" +
-	"\vexplanation\x18\x0f \x01(\tR\vexplanation\"\xaa\x02\n" +
+	"\vexplanation\x18\x0f \x01(\tR\vexplanation\x12\"\n" +
+	"\fspec_version\x18\x88\x04 \x01(\x04R\vspecVersion\"\xaa\x02\n" +
 	"\n" +
 	"RuleCounts\x12\x16\n" +
 	"\x06passed\x18\x01 \x01(\x04R\x06passed\x12\x16\n" +

@@ -42,6 +42,27 @@ func (m *Transition) CloneMessageVT() proto.Message {
 	return m.CloneVT()
 }
 
+func (m *ErrorPolicy) CloneVT() *ErrorPolicy {
+	if m == nil {
+		return (*ErrorPolicy)(nil)
+	}
+	r := new(ErrorPolicy)
+	r.DeviationStillEquivalent = m.DeviationStillEquivalent
+	r.DeviationNotEquivalent = m.DeviationNotEquivalent
+	r.TransitionTimeout = m.TransitionTimeout
+	r.CoverageGap = m.CoverageGap
+	r.Rule = m.Rule
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *ErrorPolicy) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
 func (m *Finding) CloneVT() *Finding {
 	if m == nil {
 		return (*Finding)(nil)
@@ -59,6 +80,7 @@ func (m *Finding) CloneVT() *Finding {
 	r.Text = m.Text
 	r.FieldSeq = m.FieldSeq
 	r.Explanation = m.Explanation
+	r.SpecVersion = m.SpecVersion
 	if rhs := m.Key; rhs != nil {
 		tmpContainer := make([]string, len(rhs))
 		copy(tmpContainer, rhs)
@@ -240,6 +262,68 @@ func (m *Transition) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+func (m *ErrorPolicy) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *ErrorPolicy) MarshalToVT(dAtA []byte) (int, error) {
+	size := m.SizeVT()
+	return m.MarshalToSizedBufferVT(dAtA[:size])
+}
+
+func (m *ErrorPolicy) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Rule != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Rule))
+		i--
+		dAtA[i] = 0x1f
+		i--
+		dAtA[i] = 0xa0
+	}
+	if m.CoverageGap != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.CoverageGap))
+		i--
+		dAtA[i] = 0x6
+		i--
+		dAtA[i] = 0xa0
+	}
+	if m.TransitionTimeout != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TransitionTimeout))
+		i--
+		dAtA[i] = 0x18
+	}
+	if m.DeviationNotEquivalent != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DeviationNotEquivalent))
+		i--
+		dAtA[i] = 0x10
+	}
+	if m.DeviationStillEquivalent != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.DeviationStillEquivalent))
+		i--
+		dAtA[i] = 0x8
+	}
+	return len(dAtA) - i, nil
+}
+
 func (m *Finding) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
 		return nil, nil
@@ -269,6 +353,13 @@ func (m *Finding) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.SpecVersion != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SpecVersion))
+		i--
+		dAtA[i] = 0x20
+		i--
+		dAtA[i] = 0xc0
 	}
 	if len(m.Explanation) > 0 {
 		i -= len(m.Explanation)
@@ -745,6 +836,31 @@ func (m *Transition) SizeVT() (n int) {
 	return n
 }
 
+func (m *ErrorPolicy) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.DeviationStillEquivalent != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.DeviationStillEquivalent))
+	}
+	if m.DeviationNotEquivalent != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.DeviationNotEquivalent))
+	}
+	if m.TransitionTimeout != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.TransitionTimeout))
+	}
+	if m.CoverageGap != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.CoverageGap))
+	}
+	if m.Rule != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Rule))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
 func (m *Finding) SizeVT() (n int) {
 	if m == nil {
 		return 0
@@ -811,6 +927,9 @@ func (m *Finding) SizeVT() (n int) {
 	l = len(m.Explanation)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.SpecVersion != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.SpecVersion))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1084,6 +1203,152 @@ func (m *Transition) UnmarshalVT(dAtA []byte) error {
 			}
 			m.To = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		default:
+			iNdEx = preIndex
+			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
+			if err != nil {
+				return err
+			}
+			if (skippy < 0) || (iNdEx+skippy) < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if (iNdEx + skippy) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.unknownFields = append(m.unknownFields, dAtA[iNdEx:iNdEx+skippy]...)
+			iNdEx += skippy
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *ErrorPolicy) UnmarshalVT(dAtA []byte) error {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		var wire uint64
+		for shift := uint(0); ; shift += 7 {
+			if shift >= 64 {
+				return protohelpers.ErrIntOverflow
+			}
+			if iNdEx >= l {
+				return io.ErrUnexpectedEOF
+			}
+			b := dAtA[iNdEx]
+			iNdEx++
+			wire |= uint64(b&0x7F) << shift
+			if b < 0x80 {
+				break
+			}
+		}
+		fieldNum := int32(wire >> 3)
+		wireType := int(wire & 0x7)
+		if wireType == 4 {
+			return fmt.Errorf("proto: ErrorPolicy: wiretype end group for non-group")
+		}
+		if fieldNum <= 0 {
+			return fmt.Errorf("proto: ErrorPolicy: illegal tag %d (wire type %d)", fieldNum, wire)
+		}
+		switch fieldNum {
+		case 1:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DeviationStillEquivalent", wireType)
+			}
+			m.DeviationStillEquivalent = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DeviationStillEquivalent |= ErrorAction(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 2:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DeviationNotEquivalent", wireType)
+			}
+			m.DeviationNotEquivalent = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.DeviationNotEquivalent |= ErrorAction(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 3:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field TransitionTimeout", wireType)
+			}
+			m.TransitionTimeout = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.TransitionTimeout |= ErrorAction(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 100:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field CoverageGap", wireType)
+			}
+			m.CoverageGap = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.CoverageGap |= ErrorAction(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 500:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Rule", wireType)
+			}
+			m.Rule = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Rule |= ErrorAction(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -1559,6 +1824,25 @@ func (m *Finding) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Explanation = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 520:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SpecVersion", wireType)
+			}
+			m.SpecVersion = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SpecVersion |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

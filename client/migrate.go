@@ -1,0 +1,68 @@
+package client
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spexio/spex/internal/changesum"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// trialPage is the largest page of TrySpecification.
+const trialPage = 10_000
+
+// TrySpecification judges the stored histories of up to limit instances by a specification, without applying it; 0 means all. It
+// needs the role owner. The result is the sum of all pages, and has a NextPageToken if the limit may have left instances out.
+//
+// When shards did not respond, it returns what the others found, and a *PartialError.
+func (c *Client) TrySpecification(ctx context.Context, s *typesv1.Specification, limit uint64) (*spexv1.TrySpecificationResponse, error) {
+	parsed, err := spec.FromProto(s)
+	if err != nil {
+		return nil, fmt.Errorf("client: %w", err)
+	}
+	document, err := parsed.YAML()
+	if err != nil {
+		return nil, fmt.Errorf("client: encode specification: %w", err)
+	}
+	for sum := new(spexv1.TrySpecificationResponse); ; {
+		req := &spexv1.TrySpecificationRequest{Namespace: c.opts.Namespace, Spec: parsed.Name, Document: string(document), PageToken: sum.NextPageToken}
+		if limit > 0 {
+			req.PageSize = uint32(min(limit-sum.Instances, trialPage))
+		}
+		page, err := unary(ctx, c, call{name: "TrySpecification"}, req,
+			func(ep *endpoint) rpc[spexv1.TrySpecificationRequest, spexv1.TrySpecificationResponse] {
+				return spexv1.NewMigrationServiceClient(ep.conn).TrySpecification
+			})
+		if err != nil {
+			return nil, err
+		}
+		changesum.Trial(sum, page)
+		if sum.NextPageToken = page.GetNextPageToken(); sum.NextPageToken == "" || limit > 0 && sum.Instances >= limit {
+			return sum, partial(sum.Failures)
+		}
+	}
+}
+
+// MigrateInstances moves the running instances of a specification to its newest version, where their state exists. It needs the role
+// owner. Programs may send steps meanwhile.
+//
+// The result is the sum of all pages, also after an error, and the call may be repeated. When shards did not respond, the error is a
+// *PartialError.
+func (c *Client) MigrateInstances(ctx context.Context, name string) (*spexv1.MigrateInstancesResponse, error) {
+	for sum := new(spexv1.MigrateInstancesResponse); ; {
+		req := &spexv1.MigrateInstancesRequest{Namespace: c.opts.Namespace, Spec: name, SpecVersion: sum.SpecVersion, PageToken: sum.NextPageToken}
+		page, err := unary(ctx, c, call{name: "MigrateInstances", write: true}, req,
+			func(ep *endpoint) rpc[spexv1.MigrateInstancesRequest, spexv1.MigrateInstancesResponse] {
+				return spexv1.NewMigrationServiceClient(ep.conn).MigrateInstances
+			})
+		if err != nil {
+			return sum, err
+		}
+		changesum.Migration(sum, page)
+		if sum.NextPageToken = page.GetNextPageToken(); sum.NextPageToken == "" {
+			return sum, partial(sum.Failures)
+		}
+	}
+}

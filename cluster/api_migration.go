@@ -1,0 +1,168 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/changesum"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// MigrateInstances goes through the shards in order, and moves running instances to the newest version of their specification. It
+// returns when it has finished all shards, or has done enough for one call.
+func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
+	to, err := n.migrationTarget(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if req.GetPageToken() == "" {
+		if _, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_BeginMigration{BeginMigration: to.Proto()}}); err != nil {
+			return nil, err
+		}
+	}
+	resp := &spexv1.MigrateInstancesResponse{SpecVersion: to.Version}
+	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), func(ctx context.Context, id uint32, after string) (string, bool, error) {
+		page := &spexv1.MigrateInstancesRequest{Namespace: to.Namespace, Spec: to.Name, SpecVersion: to.Version, PageToken: after}
+		got, err := n.router.onShard(ctx, id, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Migrate{Migrate: page}})
+		if err != nil {
+			return "", false, err
+		}
+		changesum.Migration(resp, got.GetMigrate())
+		return got.GetMigrate().GetNextPageToken(), false, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	n.audit(ctx, "a caller migrated instances", "namespace", to.Namespace, "spec", to.Name, "version", to.Version, "moved", resp.Moved)
+	return resp, nil
+}
+
+// needLevelRules reads the catalog linearizably, and refuses a call that some nodes may not know.
+func (n *Node) needLevelRules(ctx context.Context, call string) error {
+	if err := n.catalog.refresh(ctx); err != nil {
+		return err
+	}
+	if level := n.catalog.machine.Cluster().FeatureLevel; level < fsm.LevelRules {
+		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
+			"%s needs feature level %d, and the cluster has level %d: upgrade all nodes first, and see `spex cluster upgrade`", call, fsm.LevelRules, level)
+	}
+	return nil
+}
+
+// migrationTarget returns the newest version by a linearizable read, if instances can move there.
+func (n *Node) migrationTarget(ctx context.Context, req *spexv1.MigrateInstancesRequest) (fsm.SpecKey, error) {
+	if err := n.needLevelRules(ctx, "a migration"); err != nil {
+		return fsm.SpecKey{}, err
+	}
+	v, ok := n.catalog.machine.Spec(req.GetNamespace(), req.GetSpec(), 0)
+	switch want := req.GetSpecVersion(); {
+	case !ok:
+		return v.Key, fsm.NoSpec(req.GetNamespace(), req.GetSpec(), 0)
+	case want != 0 && want != v.Key.Version:
+		return v.Key, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the newest version of %q is %d, not %d: begin the migration again", v.Key.Name, v.Key.Version, want)
+	case v.Model.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT:
+		return v.Key, fsm.Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", v.Key.Version, v.Key.Name)
+	}
+	return v.Key, nil
+}
+
+// walkShards calls page for one part of a shard after the other, from a page token on, until page has enough or time gets short. It
+// leaves a shard at its first failure, and returns the next token.
+func (n *Node) walkShards(ctx context.Context, token string, page func(ctx context.Context, id uint32, after string) (next string, enough bool, err error)) (string, []*spexv1.ShardFailure, error) {
+	shards := n.catalog.machine.Cluster().Shards
+	id, after, ok := parseListToken(token)
+	if !ok || id > shards {
+		return "", nil, api.BadPageToken()
+	}
+	paced, cancel := context.WithTimeout(ctx, min(n.cfg.RouteBudget, callctx.Share(ctx, 1, listShare, n.cfg.RouteBudget)))
+	defer cancel()
+	var failures []*spexv1.ShardFailure
+	for {
+		call, cancel := answerContext(ctx)
+		next, enough, err := page(call, id, after)
+		cancel()
+		if err != nil {
+			failures = append(failures, &spexv1.ShardFailure{Shard: id, Error: api.ErrorDetail(err)})
+		}
+		if after = next; after == "" {
+			id++
+		}
+		if id > shards {
+			return "", failures, nil
+		}
+		if enough || err != nil || paced.Err() != nil {
+			return listToken(id, after), failures, nil
+		}
+	}
+}
+
+// serveMigrate moves a page of the instances of this shard, with one log entry. The token is the last identifier of the page before.
+func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
+	to := fsm.SpecKey{Namespace: req.GetNamespace(), Name: req.GetSpec(), Version: req.GetSpecVersion()}
+	if _, err := r.prepareRead(ctx, spexv1.Consistency_CONSISTENCY_LINEARIZABLE, 0); err != nil {
+		return nil, err
+	}
+	if err := r.installSpec(ctx, to); err != nil {
+		return nil, err
+	}
+	if _, err := r.catchUp(ctx, to); err != nil {
+		return nil, err
+	}
+	plan, cmd, next, err := r.machine.PlanMigration(to, r.node.catalog.machine.FirstVersion(to), req.GetPageToken())
+	if err != nil {
+		return nil, err
+	}
+	var done []fsm.Move
+	if cmd != nil {
+		// If the version is still the newest, the plan has no instance of a newer one.
+		if _, err := r.node.migrationTarget(ctx, req); err != nil {
+			return nil, err
+		}
+		cmd.Principal = principal
+	}
+	for cmd != nil && len(done) == 0 { // another migration may have used up the entry
+		applied, err := r.write(ctx, cmd)
+		if err != nil {
+			return nil, err
+		}
+		done = applied.value.([]fsm.Move)
+	}
+	return migratedPage(to.Version, plan, done, next), nil
+}
+
+// migratedPage counts the instances of a plan, up to the first that the shard had no time for.
+func migratedPage(version uint64, plan, done []fsm.Move, next string) *spexv1.MigrateInstancesResponse {
+	resp := &spexv1.MigrateInstancesResponse{NextPageToken: next}
+	for i, m := range plan {
+		if m.Stays == "" && m.From != version {
+			if len(done) == 0 {
+				resp.NextPageToken = plan[i-1].ID
+				break
+			}
+			m, done = done[0], done[1:]
+		}
+		switch {
+		case m.Stays != "":
+			changesum.Stayed(resp, &spexv1.StayedInstances{Reason: m.Stays, State: m.State, Instances: 1, Examples: []string{m.ID}})
+		case m.From == version:
+			resp.Current++
+		default:
+			resp.Moved++
+			resp.Unchecked += oneIf(m.Unchecked)
+			resp.Overdue += oneIf(m.Overdue)
+		}
+	}
+	return resp
+}
+
+func oneIf(set bool) uint64 {
+	if set {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,105 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/changesum"
+	"github.com/spexio/spex/model"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// TrySpecification goes through the shards in order, and has their histories judged by s, the compiled document of the request. It
+// returns when it has finished all shards, or has done enough for one call. It changes nothing.
+func (n *Node) TrySpecification(ctx context.Context, req *spexv1.TrySpecificationRequest, s *typesv1.Specification) (*spexv1.TrySpecificationResponse, error) {
+	err := n.needLevelRules(ctx, "a dry run")
+	if err != nil {
+		return nil, err
+	}
+	current, ok := n.catalog.machine.Spec(req.GetNamespace(), s.GetName(), 0)
+	resp := &spexv1.TrySpecificationResponse{CurrentVersion: current.Key.Version}
+	if !ok {
+		return resp, nil
+	}
+	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), func(ctx context.Context, id uint32, after string) (string, bool, error) {
+		page := &peerv1.TrialRequest{Namespace: req.GetNamespace(), Specification: s, After: after, Limit: req.GetPageSize() - uint32(resp.Instances)}
+		got, err := n.router.onShard(ctx, id, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Trial{Trial: page}})
+		if err != nil {
+			return "", false, err
+		}
+		changesum.Trial(resp, got.GetTrial())
+		return got.GetTrial().GetNextPageToken(), resp.Instances >= uint64(req.GetPageSize()), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
+// serveTrial judges a page of the instances of this shard. It begins no instance after an eighth of its time, and gives up on one
+// after half.
+func (r *replica) serveTrial(ctx context.Context, req *peerv1.TrialRequest) (*spexv1.TrySpecificationResponse, error) {
+	if _, err := r.prepareRead(ctx, spexv1.Consistency_CONSISTENCY_LINEARIZABLE, 0); err != nil {
+		return nil, err
+	}
+	catalog, s := r.node.catalog.machine, req.GetSpecification()
+	current, err := r.node.catalog.newestSpec(ctx, req.GetNamespace(), s.GetName(), 0)
+	if err != nil {
+		return nil, err
+	}
+	trial, err := catalog.Try(req.GetNamespace(), api.Introduction(catalog, current, req.GetNamespace(), s))
+	if err != nil {
+		return nil, err
+	}
+	early, cancel := callctx.WithShare(ctx, 1, 8)
+	defer cancel()
+	late, cancel := callctx.WithShare(ctx, 1, 2)
+	defer cancel()
+	trial.Judge, trial.Stop = trialJudge(catalog.Cluster()), func() bool { return late.Err() != nil }
+	resp := &spexv1.TrySpecificationResponse{ModelMode: trial.Mode}
+	resp.NextPageToken, err = trial.Run(r.machine, req.GetAfter(), int(req.GetLimit()), r.node.cfg.Now(), func(t fsm.Tried) bool {
+		changesum.Trial(resp, triedPage(t))
+		return early.Err() == nil
+	})
+	return resp, err
+}
+
+// trialJudge returns the judge of one trial. It leaves out the pending deviations, which change no verdict.
+func trialJudge(cluster fsm.Cluster) func(*fsm.Shard, fsm.Case) (*typesv1.Judgement, error) {
+	cache := model.NewCache[int, int](model.CacheLimits{})
+	return func(s *fsm.Shard, c fsm.Case) (_ *typesv1.Judgement, err error) {
+		defer func() {
+			if p := recover(); p != nil {
+				err = fmt.Errorf("judging %s caused a panic: %v", c.Transition, p)
+			}
+		}()
+		j, err := cache.Judge(0, 0, c.Transition, func() (model.Versions, error) {
+			return api.Evidence(s, fsm.Case{Spec: c.Spec, ModelVersion: c.ModelVersion})
+		})
+		return api.RecordVerdict(cluster, c, j).GetRecordVerdict().GetJudgement(), err
+	}
+}
+
+// triedPage returns the result for one instance as a page.
+func triedPage(t fsm.Tried) *spexv1.TrySpecificationResponse {
+	page := &spexv1.TrySpecificationResponse{
+		Instances: 1, Steps: uint64(t.Steps), UndecidedSteps: uint64(t.Undecided), CutHistories: oneIf(t.Cut), StrandedInstances: oneIf(t.Stranded),
+		ChangedSteps: map[string]uint64{},
+	}
+	last := map[string]uint64{}
+	for _, d := range t.Differences {
+		page.ChangedSteps[d.Kind] += oneIf(last[d.Kind] != d.Seq)
+		last[d.Kind] = d.Seq
+		c := &spexv1.StepChange{Kind: d.Kind, Rule: d.Rule, State: d.State, Steps: 1, Examples: []*spexv1.ChangedStep{{Instance: t.ID, Seq: d.Seq, Explanation: d.Why}}}
+		if step := d.Transition; step.Action != "" {
+			c.Transition = &typesv1.Transition{From: step.From, Action: step.Action, To: step.To}
+		}
+		page.Changes = append(page.Changes, c)
+	}
+	return page
+}

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// migrationJSON is the output of spec migrate.
+type migrationJSON struct {
+	Name      string       `json:"name"`      // the name of the specification
+	Version   uint64       `json:"version"`   // the version that the instances were moved to
+	Complete  bool         `json:"complete"`  // false if a failure left instances unexamined
+	Moved     uint64       `json:"moved"`     // the instances that moved
+	Current   uint64       `json:"current"`   // the instances that had the version already
+	Unchecked uint64       `json:"unchecked"` // the moved instances with a rule that could not be rebuilt
+	Overdue   uint64       `json:"overdue"`   // the moved instances that are past a new deadline
+	Stayed    []stayedJSON `json:"stayed"`    // the instances that kept another version, the largest group first
+}
+
+// stayedJSON counts instances that kept their version for the same reason.
+type stayedJSON struct {
+	Reason    string   `json:"reason"`    // finished, no_state, busy or deleted
+	State     string   `json:"state"`     // for no_state: the state; empty for the states beyond 100 groups
+	Instances uint64   `json:"instances"` // how many instances
+	Examples  []string `json:"examples"`  // up to 3 identifiers
+}
+
+func newSpecMigrateCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "migrate NAME",
+		Short: "Move running instances to the newest version of their specification",
+		Long: `Move the running instances of a specification to its newest version, if that has their
+state. Programs may send steps meanwhile, and the command may be repeated.
+
+Stored steps keep their conformance, and nothing is reported about the past. Unchanged
+rules keep their totals and deadlines. Others are rebuilt from the history, and are
+unchecked if it is not whole.
+
+The exit status is 1 if a running instance had to stay.`,
+		Example: `  spex spec apply --dry-run order.yaml
+  spex spec apply order.yaml
+  spex spec migrate order`,
+		Args: cli.ExactArgs("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.WithClient(cmd.Context(), func(c *client.Client) error {
+				progress := a.StartProgress(func() string { return "the shards move their instances" })
+				resp, err := c.MigrateInstances(cmd.Context(), args[0])
+				if progress.Stop(); resp.GetSpecVersion() == 0 {
+					return err
+				}
+				return showMigration(a, args[0], resp, err)
+			})
+		},
+	}
+}
+
+func showMigration(a *cli.App, name string, r *spexv1.MigrateInstancesResponse, failure error) error {
+	out := migrationJSON{Name: name, Version: r.GetSpecVersion(), Complete: failure == nil, Moved: r.GetMoved(), Current: r.GetCurrent(), Unchecked: r.GetUnchecked(), Overdue: r.GetOverdue()}
+	out.Stayed = cli.MapSlice(r.GetStayed(), func(s *spexv1.StayedInstances) stayedJSON {
+		return stayedJSON{Reason: s.GetReason(), State: s.GetState(), Instances: s.GetInstances(), Examples: s.GetExamples()}
+	})
+	err := errors.Join(failure, a.Emit(out, out.draw))
+	if failure != nil {
+		a.Notef("The migration is not complete: run the command again.")
+	}
+	if err == nil && slices.ContainsFunc(out.Stayed, func(s stayedJSON) bool { return s.Reason != "finished" && s.Reason != "deleted" }) {
+		return cli.AnswerNo("not all running instances could move")
+	}
+	return err
+}
+
+func (m migrationJSON) draw(w io.Writer, p cli.Painter) {
+	cli.Printf(w, "%s: moved %s to version %d; %d had it already\n", m.Name, cli.Plural(m.Moved, "instance"), m.Version, m.Current)
+	if m.Unchecked > 0 {
+		cli.Printf(w, "  %d with unchecked rules: the history is cut or too long, or its steps lack data\n", m.Unchecked)
+	}
+	if m.Overdue > 0 {
+		cli.Printf(w, "  %d past a new deadline: shown at the instance, not reported\n", m.Overdue)
+	}
+	if len(m.Stayed) == 0 {
+		return
+	}
+	cli.Println(w, "")
+	t := cli.NewTable("STAYED", "WHY", "SUCH AS")
+	for _, s := range m.Stayed {
+		t.Row(s.Instances, s.why(m.Version), strings.Join(s.Examples, ", "))
+	}
+	t.Write(w, p)
+	cli.Printf(w, "\nto list them: spex instance list --spec %q --where 'spec_version != %d'\n", m.Name, m.Version)
+}
+
+func (s stayedJSON) why(version uint64) string {
+	switch {
+	case s.Reason == "busy":
+		return "a step is held or not judged yet: try again"
+	case s.Reason == "deleted":
+		return "of a deleted specification with this name"
+	case s.State != "":
+		return fmt.Sprintf("version %d has no state %q", version, s.State)
+	case s.Reason == "no_state":
+		return fmt.Sprintf("in other states that version %d lacks", version)
+	}
+	return s.Reason
+}

@@ -1,0 +1,226 @@
+package fsm
+
+import (
+	"math"
+
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+const (
+	// maxEntryWork is the work after which an entry begins to migrate no further instance, and maxInstanceWork the work
+	// after which the rules of one instance stay unchecked. The unit is that of rules.Migrated.Work.
+	maxEntryWork    = 10_000
+	maxInstanceWork = 250_000
+	// moveWork is the work for an instance besides its steps.
+	moveWork = 20
+	// maxMoves bounds the instances of a command, so that their identifiers fit in a log entry.
+	maxMoves = 200
+	// maxPlanned and maxPassed bound the instances that a read returns and looks at, so that it delays Apply only briefly.
+	maxPlanned = 1000
+	maxPassed  = 20_000
+)
+
+// Why an instance stays; see spexv1.StayedInstances.
+const (
+	staysFinished = "finished"
+	staysNoState  = "no_state"
+	staysBusy     = "busy"
+	staysDeleted  = "deleted"
+)
+
+// Move is what a migration does with an instance.
+type Move struct {
+	ID string
+	// From is the version that the instance had.
+	From uint64
+	// Stays is empty, or why the instance keeps another version than the wanted one. State is set if it is the reason.
+	Stays, State string
+	// Unchecked is set if a rule could not be rebuilt, Overdue if a new deadline has passed.
+	Unchecked, Overdue bool
+}
+
+// PlanMigration lists instances of a specification after an identifier, with why they cannot move to the version to. The command
+// moves the others; it is nil if there are none. first is that of Catalog.FirstVersion. next is the parameter after for the next
+// call, empty at the end.
+func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Move, cmd *statev1.Command, next string, err error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	p, refused := s.specForMigration(to)
+	if refused != nil {
+		return nil, nil, "", refused
+	}
+	c := &statev1.MigrateInstances{Spec: to.Proto()}
+	next = s.instancesOf(to, after, func(at *slot, version uint64) bool {
+		m := Move{ID: at.key.ID, From: version}
+		if version < first {
+			m.Stays = staysDeleted
+		} else if version != to.Version {
+			if m.Stays, m.State = s.stays(s.records.of(at), p); m.Stays == "" {
+				c.Instances = append(c.Instances, &statev1.MigratedInstance{Id: m.ID, Version: version})
+			}
+		}
+		plan = append(plan, m)
+		return len(plan) < maxPlanned && len(c.Instances) < maxMoves
+	})
+	if len(c.Instances) > 0 {
+		cmd = &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: c}}
+	}
+	return plan, cmd, next, nil
+}
+
+// instancesOf visits the instances of all versions of a specification after an identifier, until visit returns false. It returns
+// where to continue, "" at the end. Unlike scan, it unpacks no record.
+func (s *Shard) instancesOf(of SpecKey, after string, visit func(at *slot, version uint64) bool) (next string) {
+	passed, wanted := 0, true
+	s.records.ascend(Key{of.Namespace, after + "\x00"}, func(at *slot) bool {
+		if at.key.Namespace != of.Namespace {
+			return false
+		}
+		in := s.records.summary(at)
+		matches := in.live && in.spec.Name == of.Name
+		if passed == maxPassed || matches && !wanted {
+			next = after
+			return false
+		}
+		if passed, after = passed+1, at.key.ID; matches {
+			wanted = visit(at, in.spec.Version)
+		}
+		return true
+	})
+	return next
+}
+
+func (s *Shard) specForMigration(to SpecKey) (*specState, *Error) {
+	p, err := s.specForNew(to, "")
+	if err == nil && p.mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
+		err = Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", to.Version, to.Name)
+	}
+	return p, err
+}
+
+// hasState reports whether the specification or its model has a state.
+func (p *specState) hasState(state string) bool {
+	return p.table().HasState(state) || p.model.Reaches(state) || p.mode != typesv1.ModelMode_MODEL_MODE_SEALED && p.learned.Reaches(state)
+}
+
+// stays returns the fields Stays and State of a Move. Held steps and those without a verdict were acknowledged under the old
+// version, and the new one might refuse them.
+func (s *Shard) stays(rec *record, to *specState) (why, state string) {
+	in := rec.live
+	_, expects := rules.Next(in.rules)
+	switch {
+	case in.awaiting > 0 || s.heldBy(rec.key) != nil:
+		return staysBusy, ""
+	case !expects && s.endingOf(s.spec(in.spec), in.state) == finished && (!to.hasState(in.state) || s.endingOf(to, in.state) == finished):
+		return staysFinished, ""
+	case !to.hasState(in.state):
+		return staysNoState, in.state
+	}
+	return "", ""
+}
+
+// applyMigrate returns a Move for each of the first instances of the command. The others need another entry.
+func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
+	key := SpecKeyOf(c.GetSpec())
+	for _, in := range c.GetInstances() {
+		s.markIfErased(Key{key.Namespace, in.GetId()}.Proto())
+	}
+	if s.level < LevelRules {
+		return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a migration needs feature level %d: upgrade all nodes first", LevelRules)
+	}
+	to, err := s.specForMigration(key)
+	if err != nil {
+		return Result{Err: err}
+	}
+	var moves []Move
+	changes := ruleChanges{}
+	for _, in := range c.GetInstances() {
+		if s.migrationWork >= maxEntryWork {
+			break
+		}
+		s.migrationWork += moveWork
+		m := Move{ID: in.GetId(), From: in.GetVersion()}
+		switch rec := s.record(Key{key.Namespace, m.ID}); {
+		case rec != nil && rec.spec == key:
+			m.From = key.Version
+		case rec == nil || rec.live == nil || rec.spec != SpecKey{key.Namespace, key.Name, m.From}:
+			m.Stays = staysBusy
+		default:
+			if m.Stays, m.State = s.stays(rec, to); m.Stays == "" {
+				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.spec(rec.spec), to))
+			}
+		}
+		moves = append(moves, m)
+	}
+	return Result{Value: moves}
+}
+
+// ruleChanges keeps the changes to one version, by the version that they begin with.
+type ruleChanges map[uint64]*rules.Change
+
+func (c ruleChanges) of(from, to *specState) *rules.Change {
+	if c[from.key.Version] == nil {
+		c[from.key.Version] = rules.Compare(from.ruleSet, to.ruleSet)
+	}
+	return c[from.key.Version]
+}
+
+// migrate moves an instance to another version.
+func (s *Shard) migrate(rec *record, to *specState, change *rules.Change) (unchecked, overdue bool) {
+	// What is due by the old version is reported, even if the leader's timer has not come to it yet.
+	s.applyFire(&statev1.FireTimeout{Step: rec.live.ref(rec.key).Proto()})
+	rec = s.record(rec.key)
+	from, old := s.spec(rec.spec), rec.live
+	s.unschedule(rec.key, old)
+	next := rec.copy()
+	in := next.live
+	if worst := from.conformanceOf(old); worst != conformance.OK {
+		in.worst = worst
+	}
+	next.setEarlier(from.endEra(rec))
+	next.spec, in.spec, in.trail = to.key, to.key, nil
+	if old.trail != nil && to.frontiers != nil && !s.looksUp(to) {
+		in.trail = s.followHistory(to, in, false)
+		s.migrationWork += in.history.len()
+	}
+	m := change.Migrate(rules.Past{
+		State: old.rules, Version: from.key.Version, First: in.history.first, Last: in.seq, Now: old.clock(s.now),
+		SameTimeout: change.SameTimeout(in.state, s.idleLimit(from, in.state) == s.idleLimit(to, in.state)),
+		Step: func(seq uint64) *rules.Step {
+			st := in.history.at(seq)
+			return new(s.ruleStep(to, in, seq, &request{given: st.given, arrived: st.time}))
+		},
+	}, maxInstanceWork)
+	in.rules = m.State
+	s.migrationWork += m.Work + in.history.len()/8
+	in.timedOut = 0
+	if _, over := s.pastDeadline(timeoutDeadline, in); over || old.timedOut == in.seq && s.sameIdle(from, to, in) {
+		in.timedOut = in.seq
+	}
+	s.schedule(next.key, in)
+	s.put(next)
+	return m.Unchecked, m.Overdue || in.timedOut > old.timedOut
+}
+
+// sameIdle reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may
+// have been reported although it has not passed.
+func (s *Shard) sameIdle(from, to *specState, in *instance) bool {
+	return s.idleLimit(from, in.state) == s.idleLimit(to, in.state) && !to.ruleSet.Times(in.rules, in.state)
+}
+
+// clock returns the time by the clock of an instance. For an event clock it returns the time that its deadlines prove.
+func (in *instance) clock(now int64) int64 {
+	if !in.rules.GetEventClock() {
+		return now
+	}
+	now = math.MinInt64
+	for _, d := range in.rules.Deadlines {
+		if d.Overdue {
+			now = max(now, d.Due+1)
+		}
+	}
+	return now
+}

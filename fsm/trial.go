@@ -1,0 +1,200 @@
+package fsm
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// Trial judges stored histories by a specification that is not applied: it stores their steps again, in a shard of its own. It is
+// not safe for concurrent use.
+type Trial struct {
+	// Mode is the mode that the model would have.
+	Mode typesv1.ModelMode
+	// Judge returns the judgement of a step that a sealed, learned model lacks. The caller must set it.
+	Judge func(*Shard, Case) (*typesv1.Judgement, error)
+	// Stop is asked before each step. Once it returns true, the remaining steps are undecided. The caller must set it.
+	Stop func() bool
+
+	shard   *Shard
+	spec    *specState
+	changes ruleChanges
+	// first is the first version since the specification was last deleted.
+	first uint64
+}
+
+// Try prepares a Trial with the model that the catalog would give a new version.
+func (c *Catalog) Try(namespace string, i *statev1.Introduction) (*Trial, error) {
+	def := proto.CloneOf(i.GetSpecification())
+	table, err := FrontierTableOf(def)
+	if err != nil {
+		return nil, err
+	}
+	key := SpecKey{namespace, def.GetName(), i.GetFromVersion()}
+	t := &Trial{shard: NewShard(), changes: ruleChanges{}, first: c.FirstVersion(key)}
+	key.Version, _ = c.SameVersion(namespace, def)
+	content, status, exists := c.ModelContent(key, 0)
+	if t.Mode = status.Mode; !exists {
+		content, t.Mode = c.newModel(key, i)
+	}
+	def.HistoryLimit = spec.MaxHistoryLimit
+	t.shard.level, t.shard.unread = FeatureLevel, true
+	t.spec = t.shard.specOrNew(key)
+	t.spec.define(def)
+	if t.spec.mode = t.Mode; t.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
+		t.spec.mode = typesv1.ModelMode_MODEL_MODE_LEARNING
+	}
+	t.shard.beginTallies(key, 0)
+	t.shard.extend(t.spec, content)
+	return t, t.spec.installFrontiers(table)
+}
+
+// newModel returns the model that applyIntroduce would make.
+func (c *Catalog) newModel(key SpecKey, i *statev1.Introduction) (*statev1.ModelContent, typesv1.ModelMode) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	scratch := NewCatalog()
+	if before, ok := c.models.Get(&catalogModel{key: SpecKey{key.Namespace, key.Name, i.GetFromVersion()}}); ok {
+		scratch.models.Set(before)
+	}
+	m := scratch.firstModel(key, i)
+	scratch.carryOver(m, i)
+	return &statev1.ModelContent{Version: m.version, Transitions: m.content.Between(0, m.version), Accepted: m.acceptances()}, m.mode
+}
+
+// stored is an instance as a Trial has read it.
+type stored struct {
+	*record
+	view *InstanceView
+	// now is the time of the read, restored the end of the last restore.
+	now, restored int64
+}
+
+// Run judges up to limit instances of a shard after an identifier, until visit returns false. It returns the parameter after for
+// the next call, "" at the end. It locks the shard only to copy them.
+func (t *Trial) Run(s *Shard, after string, limit int, now time.Time, visit func(Tried) bool) (next string, err error) {
+	var list []stored
+	s.mu.RLock()
+	next = s.instancesOf(t.spec.key, after, func(at *slot, version uint64) bool {
+		if version >= t.first {
+			r := s.records.of(at).copy()
+			list = append(list, stored{r, s.viewOf(r), max(s.now, now.UnixNano()), s.restore.ended})
+		}
+		return len(list) < min(limit, maxPlanned)
+	})
+	s.mu.RUnlock()
+	for i, old := range list {
+		tried, err := t.try(old)
+		if err != nil {
+			return "", err
+		}
+		if !visit(tried) && i < len(list)-1 {
+			return old.key.ID, nil
+		}
+	}
+	return next, nil
+}
+
+// try stores the steps of an instance at their times, and does in between what a leader does.
+func (t *Trial) try(old stored) (Tried, error) {
+	s, h := t.shard, &old.live.history
+	res := Tried{ID: old.key.ID, Steps: h.len(), Undecided: h.len(), Cut: h.first > 1, Stranded: !t.spec.hasState(old.live.state)}
+	if h.len() == 0 {
+		return res, nil
+	}
+	rec := t.begin(old)
+	in, stateless := rec.live, s.stateless(old.record)
+	var refused []Difference
+	for seq := h.first; h.has(seq) && !t.Stop(); seq++ {
+		st := h.at(seq)
+		t.advance(rec, st.time, old.restored)
+		step := model.Transition{From: in.state, Action: st.t.Action, To: st.t.To}
+		if stateless(seq) {
+			if to, err := t.target(rec, step.Action); err != nil {
+				refused = append(refused, Difference{Kind: wouldRefuse, Seq: seq, Transition: step, Why: err.Message})
+			} else if to != "" {
+				step.To = to
+			}
+		}
+		req := request{given: st.given, arrived: st.time, cause: st.judgement.GetCauseSeq(), missing: st.judgement.GetMissingCauses()}
+		if s.storeStep(rec, t.spec, step, req).Err != nil { // the model is full
+			break
+		}
+		for _, c := range s.Cases(StepRef{}, 1) {
+			j, err := t.Judge(s, c)
+			if err != nil {
+				return res, err
+			}
+			s.applyVerdict(&statev1.RecordVerdict{Step: c.Ref.Proto(), Judgement: j})
+		}
+	}
+	if in.seq == old.live.seq {
+		t.advance(rec, old.now, old.restored)
+		if in.rules.GetEventClock() {
+			s.takeResult(t.spec, rec.key, in, t.spec.ruleSet.Expire(in.rules, old.live.clock(old.now)))
+		}
+		res.Differences, res.Undecided = refused, 0
+		t.compare(&res, old.view, s.viewOf(rec))
+	}
+	s.unschedule(rec.key, in)
+	s.remove(rec)
+	return res, nil
+}
+
+// begin returns the instance as it was before its first stored step. After a cut, that is like a mocked one.
+func (t *Trial) begin(old stored) *record {
+	h := &old.live.history
+	in := &instance{
+		spec: t.spec.key, meta: old.live.meta, seq: h.first - 1, state: h.at(h.first).t.From, history: history{first: h.first},
+		rules: &statev1.RuleState{EventClock: old.live.rules.GetEventClock()},
+	}
+	if h.first > 1 {
+		in.rules.Incomplete = t.spec.ruleSet.Unknown().GetIncomplete()
+	}
+	rec := &record{key: old.key, spec: in.spec, live: in}
+	t.shard.put(rec)
+	return rec
+}
+
+// advance sets the clock, and lets the deadlines of the instance pass.
+func (t *Trial) advance(rec *record, now, restored int64) {
+	s := t.shard
+	if s.now, s.restore.ended = now, restored; now <= restored {
+		s.restore.ended = 0
+	}
+	s.applyFire(&statev1.FireTimeout{Step: rec.live.ref(rec.key).Proto()})
+}
+
+// target returns the state for a step that names none.
+func (t *Trial) target(rec *record, action string) (string, *Error) {
+	if rec.live.seq == 0 {
+		return t.spec.definition.GetInitialState(), nil
+	}
+	return t.shard.targetOf(t.spec, rec, action)
+}
+
+// stateless returns a function that reports whether a step left its state to the specification. Only the hash of its request tells.
+// If that is forgotten, the step counts as stateless if all remembered ones are.
+func (s *Shard) stateless(r *record) func(seq uint64) bool {
+	in, known, all := r.live, map[uint64]bool{}, true
+	for i := range r.window.Len() {
+		if e := r.window.At(i); e.Kind == requests.Step && e.Incarnation == in.incarnation && in.history.has(e.Seq) {
+			st := in.history.at(e.Seq)
+			known[e.Seq] = s.stepBody(&statev1.Step{Action: st.t.Action, EventTime: st.eventTime, Data: string(st.data)}).Is(e.Hash)
+			all = all && known[e.Seq]
+		}
+	}
+	all = all && len(known) > 0
+	return func(seq uint64) bool {
+		if seq == 1 {
+			return s.initBody(&statev1.InitInstance{Spec: r.spec.Name, Meta: in.metaMap(), EventTime: in.history.at(1).eventTime}).Is(in.initHash)
+		}
+		return all || known[seq]
+	}
+}

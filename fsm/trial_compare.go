@@ -1,0 +1,175 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// The kinds of differences; see spexv1.StepChange.
+const (
+	wouldForbid   = "forbidden"
+	wouldAllow    = "allowed"
+	wouldRefuse   = "refused"
+	wouldNotCheck = "unchecked"
+	wouldBeLate   = "overdue"
+	wouldBeInTime = "not_overdue"
+)
+
+// Tried is what a Trial found in the history of one instance.
+type Tried struct {
+	ID string
+	// Undecided counts those of the steps of which the Trial cannot tell whether they would change.
+	Steps, Undecided int
+	// Cut is set if the first steps are not stored, Stranded if the specification lacks the state of the instance.
+	Cut, Stranded bool
+	// Differences of the same kind are in the order of their steps.
+	Differences []Difference
+}
+
+// Difference is one way in which a Trial judges a step differently.
+type Difference struct {
+	Kind string
+	Seq  uint64
+	// One of these is set; State is that of a timeout.
+	Transition  model.Transition
+	Rule, State string
+	Why         string
+}
+
+// judged is what one version says about a step.
+type judged struct {
+	StepView
+	id   string
+	spec *specState
+	// transition is the conformance without rules.
+	transition string
+}
+
+func judgedAt(v *InstanceView, seq uint64) judged {
+	p, run := v.eras.at(seq, v.spec, v.trail)
+	j := judged{id: v.Key.ID, spec: p}
+	j.StepView, _ = v.Step(seq)
+	j.transition, _ = p.conformanceAt(&v.history, run, seq)
+	return j
+}
+
+func (j *judged) has(kind typesv1.ReportKind, rule string) bool {
+	return slices.ContainsFunc(j.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == kind && f.Rule == rule && !f.Withdrawn })
+}
+
+// findings returns the findings of a kind as differences, except for the rules that skip accepts.
+func (j *judged) findings(kind typesv1.ReportKind, as string, skip func(rule string) bool) (list []Difference) {
+	for _, f := range j.Findings.List() {
+		if f.Kind == kind && !f.Withdrawn && !skip(f.Rule) {
+			list = append(list, Difference{Kind: as, Seq: j.Seq, Rule: f.Rule, Why: f.Explanation})
+		}
+	}
+	return list
+}
+
+// forbidden returns the reasons why the step is forbidden.
+func (j *judged) forbidden(as string, skip func(rule string) bool) []Difference {
+	list := j.findings(rules.Broken, as, skip)
+	if j.transition != conformance.Forbidden {
+		return list
+	}
+	d := Difference{Kind: as, Seq: j.Seq, Transition: model.Transition{From: j.From, Action: j.Action, To: j.State}, Why: j.Judgement.GetExplanation()}
+	if j.Proof != nil {
+		d.Why = j.Proof.GetExplanation()
+	}
+	return append(list, d)
+}
+
+// timeout describes the timeout after the step.
+func (j *judged) timeout(as string) Difference {
+	d := Difference{Kind: as, Seq: j.Seq, State: j.State, Why: fmt.Sprintf("%q took no step in time after step %d.", j.id, j.Seq)}
+	if limit := j.spec.rules.timeout; as == wouldBeLate {
+		d.Why = fmt.Sprintf("%q took no step within %s of step %d.", j.id, spec.FormatDuration(time.Duration(limit)), j.Seq)
+	}
+	for _, f := range j.Findings.List() {
+		if f.Kind == rules.Timeout {
+			d.Why = f.Explanation
+		}
+	}
+	return d
+}
+
+// comparison is the work on one step. Where a rule or timeout is unchanged, the stored result counts: it knew more than the
+// history does.
+type comparison struct {
+	*rules.Change
+	was, now  judged
+	found     []Difference
+	undecided bool
+}
+
+// compare adds the differences between a stored history and its replay.
+func (t *Trial) compare(res *Tried, old, replay *InstanceView) {
+	for seq := old.FirstKept; seq <= old.Seq; seq++ {
+		c := comparison{was: judgedAt(old, seq), now: judgedAt(replay, seq)}
+		c.Change = t.changes.of(c.was.spec, t.spec)
+		// A learned model relies on the run, which proves little without its beginning, and nothing after its first violation.
+		c.conformance(!t.shard.looksUp(t.spec) && (res.Cut || replay.trail.foundBy(seq-1) != nil))
+		c.deadlines(replay.rules)
+		if res.Differences = append(res.Differences, c.found...); c.undecided {
+			res.Undecided++
+		}
+	}
+}
+
+func (c *comparison) conformance(lenient bool) {
+	was, now := &c.was, &c.now
+	c.found = now.findings(rules.Unchecked, wouldNotCheck, func(rule string) bool { return c.SameRule(rule) || was.has(rules.Unchecked, rule) })
+	forbidden, broken := now.forbidden(wouldForbid, c.SameRule), was.Findings.Rules(rules.Broken)
+	switch {
+	case was.transition == conformance.Pending:
+		c.undecided = true
+	case was.Conformance != conformance.Forbidden && len(forbidden) > 0:
+		c.found = append(c.found, forbidden...)
+	case len(forbidden) > 0, slices.ContainsFunc(broken, func(rule string) bool { return c.SameRule(rule) || now.has(rules.Unchecked, rule) }):
+	case now.transition == conformance.Unclear, lenient && was.transition == conformance.Forbidden:
+		c.undecided = true
+	default:
+		moved := *was // a step without a state may lead elsewhere now
+		moved.From, moved.State = now.From, now.State
+		c.found = append(c.found, moved.forbidden(wouldAllow, c.SameRule)...)
+	}
+}
+
+// deadlines compares the deadlines that the step opened. end is the state at the end of the replay.
+func (c *comparison) deadlines(end *statev1.RuleState) {
+	was, now := &c.was, &c.now
+	// The end of a replayed log is not stored, so a deadline that is still open may have passed by then.
+	open := func(rule string) bool {
+		return end.EventClock && slices.ContainsFunc(end.Deadlines, func(d *statev1.RuleDeadline) bool {
+			return d.Seq == now.Seq && !d.Overdue && int(d.Rule) == now.spec.ruleSet.Index(rule) && (rule == "" || d.Rule != rules.StateTimeout)
+		})
+	}
+	c.found = slices.Concat(c.found,
+		now.findings(rules.Overdue, wouldBeLate, func(rule string) bool { return c.SameRule(rule) || was.has(rules.Overdue, rule) }),
+		was.findings(rules.Overdue, wouldBeInTime, func(rule string) bool {
+			return c.SameRule(rule) || now.has(rules.Overdue, rule) || now.has(rules.Unchecked, rule) || open(rule)
+		}))
+	for _, r := range now.spec.definition.GetRules() {
+		c.undecided = c.undecided || open(r.Name) && !c.SameRule(r.Name)
+	}
+	a, b := was.spec, now.spec
+	sameIdle := a.rules.timeout == b.rules.timeout && a.rules.inTerminal == b.rules.inTerminal && a.table().Final(was.State) == b.table().Final(now.State)
+	switch {
+	case was.State == now.State && c.SameTimeout(now.State, sameIdle) && !a.dropped():
+	case open(""):
+		c.undecided = true
+	case now.TimedOut && !was.TimedOut:
+		c.found = append(c.found, now.timeout(wouldBeLate))
+	case was.TimedOut && !now.TimedOut:
+		c.found = append(c.found, was.timeout(wouldBeInTime))
+	}
+}

@@ -1,0 +1,203 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Change compares two versions of a Set, and converts states from one to the other. Rules are matched by name. It is immutable.
+type Change struct {
+	from, to *Set
+	// place has the new position of each old rule, -1 if it is gone.
+	place []int
+	// Sets of new rules: same has those that find what they did, kept those that remember what they did.
+	same, kept uint64
+	// rebuilt is the new Set with only the rules that need a replay.
+	rebuilt *Set
+}
+
+// Compare prepares the change from one Set to another.
+func Compare(from, to *Set) *Change {
+	c := &Change{from: from, to: to, rebuilt: &Set{rules: to.rules, types: to.types, timeouts: to.timeouts, byAction: map[string][]use{}}}
+	equal := func(a, b *typesv1.Instruction) bool { return proto.Equal(a, b) }
+	for _, old := range from.rules {
+		i := to.Index(old.Name)
+		if c.place = append(c.place, i); i < 0 {
+			continue
+		}
+		switch r := to.rules[i]; {
+		case !slices.EqualFunc(old.Per, r.Per, func(a, b string) bool { return a == b && from.types[a] == to.types[b] }):
+		case sameNames(old.Actions, r.Actions) && sameNames(old.Expect, r.Expect) && slices.EqualFunc(old.Program, r.Program, equal):
+			c.same, c.kept = c.same|r.bit(), c.kept|r.bit()
+		case len(old.Expect)+len(r.Expect) == 0 && slices.EqualFunc(old.totals, r.totals, equal):
+			c.kept |= r.bit()
+		}
+	}
+	for action, uses := range to.byAction {
+		if uses = slices.DeleteFunc(slices.Clone(uses), func(u use) bool { return !c.rebuilds(u.rule) }); len(uses) > 0 {
+			c.rebuilt.byAction[action] = uses
+		}
+	}
+	return c
+}
+
+func sameNames(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+func (c *Change) rebuilds(r *rule) bool {
+	return c.kept&r.bit() == 0 && len(r.totals)+len(r.Expect) > 0
+}
+
+// SameRule reports whether both versions have a rule, with the same meaning.
+func (c *Change) SameRule(name string) bool { return c.same&(1<<uint(c.to.Index(name))) != 0 }
+
+// SameTimeout reports whether both versions limit the stay in a state alike. sameIdle is the result if neither lists the state.
+func (c *Change) SameTimeout(state string, sameIdle bool) bool {
+	a, was := c.from.timeouts[state]
+	b, is := c.to.timeouts[state]
+	return a == b && was == is && (is || sameIdle)
+}
+
+// moved converts a set of old rules.
+func (c *Change) moved(old uint64) (rules uint64) {
+	for i, place := range c.place {
+		rules |= (old >> i & 1) << uint(place) // 0 for a rule that is gone
+	}
+	return rules
+}
+
+// carried returns the new position of an old rule that keeps what it remembers.
+func (c *Change) carried(old int) (place int, ok bool) {
+	if c.moved(1<<uint(old))&c.kept == 0 {
+		return 0, false
+	}
+	return c.place[old], true
+}
+
+// Past is what a migration knows about an instance.
+type Past struct {
+	// State belongs to Version, and has no deadline left to report.
+	State   *statev1.RuleState
+	Version uint64
+	// Step returns the steps from First to Last. The first step of an instance is 1.
+	First, Last uint64
+	Step        func(seq uint64) *Step
+	// SameTimeout is that of the Change, for the state that the instance is in.
+	SameTimeout bool
+	// Now is the time by the clock of the instance.
+	Now int64
+}
+
+// Migrated is the result of Change.Migrate.
+type Migrated struct {
+	State *statev1.RuleState
+	// Unchecked is set if a rule lacks earlier steps, Overdue if a rebuilt deadline has passed.
+	Unchecked, Overdue bool
+	// Work is about the number of times that a rule with few keys was applied.
+	Work int
+}
+
+// Migrate converts the state of an instance. It keeps what it can, and replays the steps for the other rules, without findings. If that
+// is more work than maxWork, it replays only the last step.
+func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
+	state := c.carry(p)
+	replayed := state
+	timed := !p.SameTimeout && (len(c.to.timeouts) > 0 || state.EventClock)
+	for seq := p.First; seq <= p.Last && (timed || len(c.rebuilt.byAction) > 0); seq++ {
+		if m.Work > maxWork {
+			seq, p.First = p.Last, p.Last
+			state = c.carry(p)
+			replayed = state
+		}
+		st := p.Step(seq)
+		m.Work += (1 + len(c.rebuilt.byAction[st.Action])) * weight(replayed)
+		replayed = c.rebuilt.Check(replayed, st).State
+	}
+	m.Work += weight(replayed)
+	replayed = c.rebuilt.Expire(replayed, p.Now).State
+	state.Totals, state.Incomplete, state.Full = replayed.Totals, replayed.Incomplete, replayed.Full
+	for _, d := range replayed.Deadlines {
+		if d.Rule == StateTimeout && timed || d.Rule != StateTimeout && c.rebuilds(c.to.rules[d.Rule]) {
+			d.Unreported, m.Overdue = d.Overdue, m.Overdue || d.Overdue
+			state.Deadlines = append(state.Deadlines, d)
+		}
+	}
+	for _, d := range p.State.GetDeadlines() {
+		if d.Rule == StateTimeout && p.SameTimeout {
+			state.Deadlines = append(state.Deadlines, p.deadline(d, StateTimeout))
+		}
+	}
+	slices.SortStableFunc(state.Deadlines, func(a, b *statev1.RuleDeadline) int {
+		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(uint32(a.Rule), uint32(b.Rule))) // as Check opens them
+	})
+	for _, r := range c.to.rules {
+		if !c.rebuilds(r) {
+			continue
+		}
+		if len(r.Expect) > 0 && (p.First > 1 || replayed.Unchecked&r.bit() != 0) { // no later step would show that a deadline is missing
+			state.Unchecked |= r.bit()
+		}
+		m.Unchecked = m.Unchecked || (state.Unchecked|state.Incomplete|state.Full)&r.bit() != 0 || lacksData(state.Totals, r)
+	}
+	if proto.Size(state) > 0 {
+		m.State = state
+	}
+	return m
+}
+
+// weight says how much dearer many keys make the work on a state.
+func weight(s *statev1.RuleState) int { return 1 + len(s.Totals)/512 + len(s.Deadlines)/32 }
+
+// lacksData reports whether a total of a rule is unknown because of the data of a step.
+func lacksData(totals []byte, of *rule) bool {
+	for r := reader(totals); len(r) > 0; {
+		n, _, values := r.number(), r.bytes(), reader(r.bytes())
+		for n == uint64(of.index) && len(values) > 0 {
+			if why := values.value().unknown; why != nil && why.reason != noStep {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// carry returns what the rules keep. A replay begins with it, so that the limits hold for all rules together.
+func (c *Change) carry(p Past) *statev1.RuleState {
+	old := p.State
+	state := &statev1.RuleState{
+		Incomplete: c.moved(old.GetIncomplete()) & c.kept, Full: c.moved(old.GetFull()) & c.kept, Unchecked: c.moved(old.GetUnchecked()) & c.same,
+		Broken: c.moved(old.GetBroken()), Late: c.moved(old.GetLate()), EventClock: old.GetEventClock(),
+	}
+	for r := reader(old.GetTotals()); len(r) > 0; {
+		n, key, values := r.number(), r.bytes(), r.bytes()
+		if place, ok := c.carried(int(n)); ok {
+			state.Totals = appendBytes(appendBytes(append(state.Totals, byte(place)), key), values)
+		}
+	}
+	for _, d := range old.GetDeadlines() {
+		if place, ok := c.carried(int(d.Rule)); ok {
+			state.Deadlines = append(state.Deadlines, p.deadline(d, place))
+		}
+	}
+	for _, r := range c.to.rules {
+		if p.First > 1 && c.rebuilds(r) {
+			state.Incomplete |= r.bit()
+		}
+	}
+	return state
+}
+
+// deadline returns a copy of an old deadline for the new position of its rule.
+func (p Past) deadline(d *statev1.RuleDeadline, place int) *statev1.RuleDeadline {
+	d = proto.CloneOf(d)
+	if d.Rule = int32(place); d.Overdue && !d.Unreported {
+		d.ReportedBy = cmp.Or(d.ReportedBy, p.Version)
+	}
+	return d
+}
