@@ -74,7 +74,8 @@ type Options struct {
 	// TLS or to this machine, unless PlainToken is set.
 	//
 	// A client with neither of them and without a certificate reads the environment as the command spex does:
-	// SPEX_TOKEN_FILE, or else SPEX_TOKEN. SPEX_TOKEN_PLAIN=1 sets PlainToken.
+	// SPEX_TOKEN_FILE, or else SPEX_TOKEN. SPEX_TOKEN_PLAIN=1 sets PlainToken. With DialOptions, which may have
+	// credentials of their own, the client takes no token from the environment.
 	Token, TokenFile string
 	PlainToken       bool
 	// Dialer opens connections; nil means TCP. The client ignores HTTPS_PROXY. To use a proxy, give a Dialer

@@ -32,7 +32,7 @@ type tokenSource struct {
 func (o *Options) tokenFromEnvironment() {
 	o.PlainToken = o.PlainToken || os.Getenv("SPEX_TOKEN_PLAIN") == "1"
 	certificate := o.TLSFiles != nil && o.TLSFiles.Cert != "" || o.TLS != nil && (len(o.TLS.Certificates) > 0 || o.TLS.GetClientCertificate != nil)
-	if o.Token != "" || o.TokenFile != "" || certificate {
+	if o.Token != "" || o.TokenFile != "" || certificate || len(o.DialOptions) > 0 { // these may have credentials
 		return
 	}
 	if o.TokenFile = os.Getenv("SPEX_TOKEN_FILE"); o.TokenFile == "" {
