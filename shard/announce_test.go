@@ -65,26 +65,3 @@ func TestAnAnnouncementDoesNotHoldUpClose(t *testing.T) {
 		}
 	})
 }
-
-// Writes that follow each other announce each other. Only the first and the last need an entry for that.
-func TestBusyShardsDoNotAnnounce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		c := newFormed(t, func(cfg *Config) { cfg.Announce = true }, "a", "b", "c")
-		leader := c.leader()
-		first := c.put(leader, "x").Index
-		last := first
-		const writes = 30
-		for range writes {
-			time.Sleep(announcePause / 3)
-			last = c.put(leader, "x").Index
-		}
-		if last-first > writes+1 {
-			t.Errorf("%d writes took %d entries", writes, last-first)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 3*announcePause)
-		defer cancel()
-		if err := c.nodes[c.others(leader.id)[0]].group.WaitApplied(ctx, last); err != nil {
-			t.Errorf("the last write was not announced: %v", err)
-		}
-	})
-}

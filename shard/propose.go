@@ -181,7 +181,7 @@ func (g *Group) tooLarge(size, limit int) *fsm.Error {
 }
 
 // proposeLoop runs on the only goroutine that proposes commands. A batch holds the
-// commands that arrived while the previous batch was in flight; there is no timer.
+// commands that arrived while the previous batch was in flight; see also linger.
 func (g *Group) proposeLoop() {
 	defer close(g.proposing)
 	for {
@@ -242,8 +242,10 @@ func (g *Group) proposeBatch(batch []item) {
 	for i, result := range resp.results {
 		outcomes[i] = Applied{Index: index, Result: result, Times: times}
 	}
+	busy := len(batch) + g.queue.length()
 	g.queue.resolve(batch, outcomes)
 	g.written.Set()
+	g.linger(busy, times.Took)
 }
 
 // proposeEntry proposes one entry and waits until it is committed and applied here. It

@@ -48,6 +48,9 @@ type queue struct {
 	spare *lane
 	// waiting is the number of commands of all lanes, including abandoned ones.
 	waiting int
+	// reached, unless it is nil, is closed once waiting is at least wanted.
+	reached chan struct{}
+	wanted  int
 	// crowded is for how many more entries no caller may fill a whole one.
 	crowded int
 	// err is the reason why the queue is closed, nil while it is open.
@@ -71,6 +74,7 @@ func (q *queue) add(c *call, commands [][]byte) (room bool, closed *fsm.Error) {
 	}
 	q.laneOf(c.caller).push(c, commands)
 	q.waiting += len(commands)
+	q.noteLengthLocked()
 	q.wake.Set()
 	return true, nil
 }

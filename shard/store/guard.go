@@ -63,11 +63,13 @@ func (l *latch) begin(what string, group uint32) (end func(error) error, err err
 	if err := l.failed(); err != nil {
 		return nil, err
 	}
-	late := fmt.Errorf("%w: the write to disk (%s, group %d) has not finished after %v", ErrWriteDeadline, what, group, l.deadline)
-	timer := time.AfterFunc(l.deadline, func() { l.fail(late) })
+	late := func() error {
+		return fmt.Errorf("%w: the write to disk (%s, group %d) has not finished after %v", ErrWriteDeadline, what, group, l.deadline)
+	}
+	timer := time.AfterFunc(l.deadline, func() { l.fail(late()) })
 	return func(err error) error {
 		if !timer.Stop() {
-			return late
+			return late()
 		}
 		if err == nil {
 			return nil

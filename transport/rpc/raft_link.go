@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"sync"
 	"time"
 
@@ -24,6 +25,9 @@ const (
 	maxLinkRequest = 64 << 10
 	// maxLinkQueue bounds what waits on a link for the same reason, and so the size of a message.
 	maxLinkQueue = 4 * maxLinkRequest
+	// crowdedLink is how many calls of a link are under way when its sender begins to yield before each message. Go would run
+	// the sender right after the first caller, and each of the others would need a message of its own.
+	crowdedLink = 8
 )
 
 // errNotOnLink is the result of a call that needs a call of its own. The peer has not received it.
@@ -132,6 +136,11 @@ func (l *peerLink) run() {
 			return
 		}
 		l.mu.Lock()
+		if len(l.calls) > crowdedLink {
+			l.mu.Unlock()
+			runtime.Gosched()
+			l.mu.Lock()
+		}
 		out := l.beats.take(l.queue)
 		if len(out) == 0 { // The last message had the calls of two signals.
 			l.mu.Unlock()
