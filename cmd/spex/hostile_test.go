@@ -107,6 +107,8 @@ func answerHostile(stream grpc.ServerStream) error {
 		}
 	case *spexv1.ListInstancesResponse:
 		a.NextPageToken = ""
+	case *spexv1.EraseInstancesResponse:
+		a.NextPageToken, a.Failures = "", nil
 	case *spexv1.GetHistoryResponse:
 		a.NextPageToken = ""
 	}
@@ -215,6 +217,7 @@ var hostileCommands = map[string][]string{
 	"spex deviations":           {},
 	"spex diff":                 {"FILE", "MODEL"},
 	"spex instance delete":      {"a"},
+	"spex instance erase":       {"a"},
 	"spex instance get":         {"a"},
 	"spex instance init":        {"a", "b"},
 	"spex instance list":        {},

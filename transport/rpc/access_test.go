@@ -158,6 +158,8 @@ func aboutShop(m proto.Message) proto.Message {
 	switch m := m.(type) {
 	case *spexv1.TransitionBatchRequest:
 		m.Transitions = []*spexv1.TransitionRequest{step}
+	case *spexv1.EraseInstancesRequest:
+		m.Ids = []string{"x"}
 	case *spexv1.CallsRequest:
 		m.Calls = []*spexv1.Call{{Tag: 1, Request: &spexv1.Call_Transition{Transition: step}}}
 	case *spexv1.ApplySpecificationRequest:
