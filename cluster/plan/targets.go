@@ -26,14 +26,15 @@ const (
 // so another node can take its place at the price of a copy, long before Settings.DeadAfter.
 const copyPatience = 30 * time.Second
 
-// giveUp reports whether a node is away for too long to complete its replica of a group.
+// giveUp reports whether a node is away for too long to complete its replica of a group. So is the node of a voter
+// that holds up a decommission: the healthy voter may leave only after the repair.
 func (p *planner) giveUp(g *Group, id string) bool {
 	n := p.nodes[id]
 	if n.Alive || n.SilentFor < copyPatience {
 		return false
 	}
 	r := g.replica(id)
-	return r == nil || !r.Voter
+	return r == nil || !r.Voter || slices.ContainsFunc(g.Replicas, func(o Replica) bool { return o.Voter && o.Reachable && p.leaves(o.Node) })
 }
 
 // needsRepair reports whether a shard has a voter whose node is silent, or serves without that replica.
