@@ -111,6 +111,9 @@ func (o eraseOptions) run(ctx context.Context, a *cli.App, c *client.Client) err
 		}
 		out.Erasure, out.Matched, out.Absent = begun.Number, begun.Matched, append(out.Absent, begun.Absent...)
 	}
+	if !o.status && out.Matched == 0 {
+		a.Notef("Nothing matches in the namespace %q. If the instances are in another one, give --namespace.", out.Namespace)
+	}
 	if !out.DryRun {
 		st, err := o.await(ctx, a, c, out.Erasure)
 		if err != nil {
@@ -154,14 +157,14 @@ func (o eraseOptions) draw(w io.Writer, p cli.Painter, out erasureJSON) {
 		cli.Printf(w, "found %s; nothing is erased without --yes\n", cli.Plural(out.Matched, "instance"))
 		return
 	case out.Erasure == 0:
-		cli.Printf(w, "This cluster has not erased anything.\n")
+		cli.Printf(w, "This cluster has not erased anything since it was formed or restored.\n")
 		return
 	case len(out.WaitingShards) > 0:
 		cli.Printf(w, "the erasure waits for the shards %v: see 'spex cluster status'\n", out.WaitingShards)
 	case o.status:
 		cli.Printf(w, "all shards have applied all erasures\n")
 	default:
-		cli.Printf(w, "erased %s\n", cli.Plural(out.Matched, "instance"))
+		cli.Printf(w, "erased %s in the namespace %q\n", cli.Plural(out.Matched, "instance"), out.Namespace)
 	}
 	for _, id := range out.Absent {
 		cli.Printf(w, "%s: there is no such instance; the erasure covers what earlier ones have left\n", id)

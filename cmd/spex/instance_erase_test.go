@@ -51,7 +51,7 @@ func TestEraseSucceedsOnlyWhenAllNodesAreDone(t *testing.T) {
 	}{
 		{"o-1", "o-1: there is no such instance", cli.ExitOK},
 		{"--where true", "found 3 instances; nothing is erased", cli.ExitOK},
-		{"--where true --yes", "erased 2 instances", cli.ExitOK},
+		{"--where true --yes", `erased 2 instances in the namespace "default"`, cli.ExitOK},
 		{"--where true --yes --namespace leaderless", "1 shard could not be searched", cli.ExitFailed},
 		{"o-1 --namespace down", "it is down", cli.ExitNo},
 		{"o-1 --namespace busy --within 1ms", "it is busy", cli.ExitNo},

@@ -77,7 +77,7 @@ var hints = map[typesv1.Reason]string{
 	typesv1.Reason_REASON_MODEL_MODE:                         "see the mode in 'spex model list'",
 	typesv1.Reason_REASON_SEAL_ABORTED:                       "the model is learning again: find the shard that does not answer with 'spex cluster status', then seal again",
 	typesv1.Reason_REASON_WRONG_CLUSTER:                      "check --addr",
-	typesv1.Reason_REASON_FEATURE_LEVEL:                      "upgrade all servers to the release of this command",
+	typesv1.Reason_REASON_FEATURE_LEVEL:                      "'spex cluster upgrade' shows which servers to upgrade, or how to finish",
 	typesv1.Reason_REASON_GROUP_HALTED:                       "read the log of that server: it needs a newer release or repair",
 }
 
