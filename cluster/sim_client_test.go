@@ -191,8 +191,12 @@ func submitStep(ctx context.Context, n *Node, req *spexv1.TransitionRequest) (*s
 	if err != nil {
 		return nil, api.ErrorOf(err)
 	}
+	command, err := proto.Marshal(api.StepCommand(req, nil))
+	if err != nil {
+		panic(err)
+	}
 	var result fsm.Result
-	err = n.SubmitSteps(id, "", [][]byte{api.AppendStepCommand(nil, "", req, nil)}, func(_ int, results []shard.Applied) { result = results[0].Result })
+	err = n.SubmitSteps(id, "", [][]byte{command}, func(_ int, results []shard.Applied) { result = results[0].Result })
 	if err != nil {
 		return nil, api.ErrorOf(err)
 	}
