@@ -12,7 +12,7 @@ plugins:
     strategy: all
     opt:
       - paths=source_relative
-      - features=size+marshal+unmarshal+clone
+      - features=size+marshal+unmarshal
     types:
       - spex.v1.TransitionBatchRequest
       - spex.v1.TransitionBatchResponse

@@ -15,10 +15,7 @@ import (
 
 // prepare returns a copy of a step with the namespace and request id filled in.
 func (c *Client) prepare(r *spexv1.TransitionRequest) *spexv1.TransitionRequest {
-	out := r.CloneVT()
-	if unknownInTime(r) {
-		out = proto.CloneOf(r)
-	}
+	out := proto.CloneOf(r)
 	if out.Namespace == "" {
 		out.Namespace = c.opts.Namespace
 	}
@@ -26,18 +23,6 @@ func (c *Client) prepare(r *spexv1.TransitionRequest) *spexv1.TransitionRequest 
 		out.RequestId = c.opts.NewRequestID()
 	}
 	return out
-}
-
-// unknownInTime reports whether the event time of a step has unknown fields. vtprotobuf would drop them, and the server must
-// see them to refuse the step.
-func unknownInTime(m proto.Message) bool {
-	switch m := m.(type) {
-	case *spexv1.TransitionRequest:
-		return m.GetEventTime() != nil && len(m.EventTime.ProtoReflect().GetUnknown()) > 0
-	case *spexv1.TransitionBatchRequest:
-		return slices.ContainsFunc(m.Transitions, func(r *spexv1.TransitionRequest) bool { return unknownInTime(r) })
-	}
-	return false
 }
 
 // TransitionBatch records up to MaxBatch steps and returns their results in the order of the steps.

@@ -114,7 +114,7 @@ func (f *flight) start() {
 
 // board hands the request to its link, and reports whether that has taken it.
 func (f *flight) board() bool {
-	if f.link == nil || unknownInTime(f.req) {
+	if f.link == nil {
 		return false
 	}
 	// A request must not wait in a link that is still opening: it would leave even if its caller has given up by then.

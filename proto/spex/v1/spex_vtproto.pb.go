@@ -7,11 +7,10 @@ package spexv1
 import (
 	fmt "fmt"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
-	timestamppb1 "github.com/planetscale/vtprotobuf/types/known/timestamppb"
+	timestamppb "github.com/planetscale/vtprotobuf/types/known/timestamppb"
 	v1 "github.com/spexio/spex/proto/spex/types/v1"
-	proto "google.golang.org/protobuf/proto"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	timestamppb1 "google.golang.org/protobuf/types/known/timestamppb"
 	io "io"
 )
 
@@ -21,231 +20,6 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
-
-func (m *TransitionRequest) CloneVT() *TransitionRequest {
-	if m == nil {
-		return (*TransitionRequest)(nil)
-	}
-	r := new(TransitionRequest)
-	r.Namespace = m.Namespace
-	r.Id = m.Id
-	r.Action = m.Action
-	r.ToState = m.ToState
-	r.RequestId = m.RequestId
-	r.ExpectedSeq = m.ExpectedSeq
-	r.EventTime = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.EventTime).CloneVT())
-	r.Incarnation = m.Incarnation
-	if rhs := m.After; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.After = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *TransitionRequest) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *HeldStep) CloneVT() *HeldStep {
-	if m == nil {
-		return (*HeldStep)(nil)
-	}
-	r := new(HeldStep)
-	r.RequestId = m.RequestId
-	r.Action = m.Action
-	r.ToState = m.ToState
-	r.Time = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.Time).CloneVT())
-	r.EventTime = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.EventTime).CloneVT())
-	r.Until = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.Until).CloneVT())
-	if rhs := m.WaitsFor; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.WaitsFor = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *HeldStep) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *StepResponse) CloneVT() *StepResponse {
-	if m == nil {
-		return (*StepResponse)(nil)
-	}
-	r := new(StepResponse)
-	r.Namespace = m.Namespace
-	r.Id = m.Id
-	r.Incarnation = m.Incarnation
-	r.Seq = m.Seq
-	r.FromState = m.FromState
-	r.Action = m.Action
-	r.State = m.State
-	r.Verdict = m.Verdict
-	r.Judgement = m.Judgement.CloneVT()
-	r.Rejected = m.Rejected
-	r.Duplicate = m.Duplicate
-	r.OffModel = m.OffModel
-	r.Spec = m.Spec
-	r.SpecVersion = m.SpecVersion
-	r.ModelVersion = m.ModelVersion
-	r.Shard = m.Shard
-	r.Index = m.Index
-	r.RunViolation = m.RunViolation.CloneVT()
-	r.Allowed = m.Allowed
-	r.Held = m.Held.CloneVT()
-	r.Conformance = m.Conformance
-	r.Explanation = m.Explanation
-	r.Origin = m.Origin.CloneVT()
-	if rhs := m.Meta; rhs != nil {
-		tmpContainer := make(map[string]string, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v
-		}
-		r.Meta = tmpContainer
-	}
-	if rhs := m.LastSteps; rhs != nil {
-		tmpContainer := make([]*Step, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v.CloneVT()
-		}
-		r.LastSteps = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *StepResponse) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *TransitionBatchRequest) CloneVT() *TransitionBatchRequest {
-	if m == nil {
-		return (*TransitionBatchRequest)(nil)
-	}
-	r := new(TransitionBatchRequest)
-	if rhs := m.Transitions; rhs != nil {
-		tmpContainer := make([]*TransitionRequest, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v.CloneVT()
-		}
-		r.Transitions = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *TransitionBatchRequest) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *TransitionResult) CloneVT() *TransitionResult {
-	if m == nil {
-		return (*TransitionResult)(nil)
-	}
-	r := new(TransitionResult)
-	r.RequestId = m.RequestId
-	if m.Outcome != nil {
-		r.Outcome = m.Outcome.(interface {
-			CloneVT() isTransitionResult_Outcome
-		}).CloneVT()
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *TransitionResult) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *TransitionResult_Response) CloneVT() isTransitionResult_Outcome {
-	if m == nil {
-		return (*TransitionResult_Response)(nil)
-	}
-	r := new(TransitionResult_Response)
-	r.Response = m.Response.CloneVT()
-	return r
-}
-
-func (m *TransitionResult_Error) CloneVT() isTransitionResult_Outcome {
-	if m == nil {
-		return (*TransitionResult_Error)(nil)
-	}
-	r := new(TransitionResult_Error)
-	r.Error = m.Error.CloneVT()
-	return r
-}
-
-func (m *TransitionBatchResponse) CloneVT() *TransitionBatchResponse {
-	if m == nil {
-		return (*TransitionBatchResponse)(nil)
-	}
-	r := new(TransitionBatchResponse)
-	if rhs := m.Results; rhs != nil {
-		tmpContainer := make([]*TransitionResult, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v.CloneVT()
-		}
-		r.Results = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *TransitionBatchResponse) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *Step) CloneVT() *Step {
-	if m == nil {
-		return (*Step)(nil)
-	}
-	r := new(Step)
-	r.Seq = m.Seq
-	r.FromState = m.FromState
-	r.Action = m.Action
-	r.State = m.State
-	r.Time = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.Time).CloneVT())
-	r.EventTime = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.EventTime).CloneVT())
-	r.Verdict = m.Verdict
-	r.Judgement = m.Judgement.CloneVT()
-	r.RunViolation = m.RunViolation.CloneVT()
-	r.Allowed = m.Allowed
-	r.Conformance = m.Conformance
-	r.Explanation = m.Explanation
-	r.Origin = m.Origin.CloneVT()
-	r.TimedOut = m.TimedOut
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Step) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
 
 func (m *TransitionRequest) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
@@ -294,7 +68,7 @@ func (m *TransitionRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x40
 	}
 	if m.EventTime != nil {
-		size, err := (*timestamppb1.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -377,7 +151,7 @@ func (m *HeldStep) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		copy(dAtA[i:], m.unknownFields)
 	}
 	if m.Until != nil {
-		size, err := (*timestamppb1.Timestamp)(m.Until).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.Until).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -387,7 +161,7 @@ func (m *HeldStep) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x3a
 	}
 	if m.EventTime != nil {
-		size, err := (*timestamppb1.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -397,7 +171,7 @@ func (m *HeldStep) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x32
 	}
 	if m.Time != nil {
-		size, err := (*timestamppb1.Timestamp)(m.Time).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.Time).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -991,7 +765,7 @@ func (m *Step) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x38
 	}
 	if m.EventTime != nil {
-		size, err := (*timestamppb1.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -1001,7 +775,7 @@ func (m *Step) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x32
 	}
 	if m.Time != nil {
-		size, err := (*timestamppb1.Timestamp)(m.Time).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.Time).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -1069,7 +843,7 @@ func (m *TransitionRequest) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.ExpectedSeq))
 	}
 	if m.EventTime != nil {
-		l = (*timestamppb1.Timestamp)(m.EventTime).SizeVT()
+		l = (*timestamppb.Timestamp)(m.EventTime).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Incarnation != 0 {
@@ -1110,15 +884,15 @@ func (m *HeldStep) SizeVT() (n int) {
 		}
 	}
 	if m.Time != nil {
-		l = (*timestamppb1.Timestamp)(m.Time).SizeVT()
+		l = (*timestamppb.Timestamp)(m.Time).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.EventTime != nil {
-		l = (*timestamppb1.Timestamp)(m.EventTime).SizeVT()
+		l = (*timestamppb.Timestamp)(m.EventTime).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Until != nil {
-		l = (*timestamppb1.Timestamp)(m.Until).SizeVT()
+		l = (*timestamppb.Timestamp)(m.Until).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
@@ -1329,11 +1103,11 @@ func (m *Step) SizeVT() (n int) {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Time != nil {
-		l = (*timestamppb1.Timestamp)(m.Time).SizeVT()
+		l = (*timestamppb.Timestamp)(m.Time).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.EventTime != nil {
-		l = (*timestamppb1.Timestamp)(m.EventTime).SizeVT()
+		l = (*timestamppb.Timestamp)(m.EventTime).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Verdict != 0 {
@@ -1607,9 +1381,9 @@ func (m *TransitionRequest) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.EventTime == nil {
-				m.EventTime = &timestamppb.Timestamp{}
+				m.EventTime = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1873,9 +1647,9 @@ func (m *HeldStep) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Time == nil {
-				m.Time = &timestamppb.Timestamp{}
+				m.Time = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.Time).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.Time).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1909,9 +1683,9 @@ func (m *HeldStep) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.EventTime == nil {
-				m.EventTime = &timestamppb.Timestamp{}
+				m.EventTime = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1945,9 +1719,9 @@ func (m *HeldStep) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Until == nil {
-				m.Until = &timestamppb.Timestamp{}
+				m.Until = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.Until).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.Until).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3307,9 +3081,9 @@ func (m *Step) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Time == nil {
-				m.Time = &timestamppb.Timestamp{}
+				m.Time = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.Time).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.Time).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3343,9 +3117,9 @@ func (m *Step) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.EventTime == nil {
-				m.EventTime = &timestamppb.Timestamp{}
+				m.EventTime = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

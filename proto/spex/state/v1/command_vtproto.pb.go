@@ -7,7 +7,6 @@ package statev1
 import (
 	fmt "fmt"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
-	proto "google.golang.org/protobuf/proto"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
 )
@@ -18,78 +17,6 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
-
-func (m *Key) CloneVT() *Key {
-	if m == nil {
-		return (*Key)(nil)
-	}
-	r := new(Key)
-	r.Namespace = m.Namespace
-	r.Id = m.Id
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Key) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *Step) CloneVT() *Step {
-	if m == nil {
-		return (*Step)(nil)
-	}
-	r := new(Step)
-	r.Key = m.Key.CloneVT()
-	r.Action = m.Action
-	r.ToState = m.ToState
-	r.RequestId = m.RequestId
-	r.ExpectedSeq = m.ExpectedSeq
-	r.EventTime = m.EventTime
-	r.Incarnation = m.Incarnation
-	r.Behind = m.Behind
-	r.BehindHash = m.BehindHash
-	if rhs := m.After; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.After = tmpContainer
-	}
-	if rhs := m.Specs; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.Specs = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Step) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *SpecKey) CloneVT() *SpecKey {
-	if m == nil {
-		return (*SpecKey)(nil)
-	}
-	r := new(SpecKey)
-	r.Namespace = m.Namespace
-	r.Name = m.Name
-	r.Version = m.Version
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *SpecKey) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
 
 func (m *Key) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {

@@ -7,7 +7,6 @@ package typesv1
 import (
 	fmt "fmt"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
-	proto "google.golang.org/protobuf/proto"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
 )
@@ -18,126 +17,6 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
-
-func (m *Transition) CloneVT() *Transition {
-	if m == nil {
-		return (*Transition)(nil)
-	}
-	r := new(Transition)
-	r.From = m.From
-	r.Action = m.Action
-	r.To = m.To
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Transition) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *Judgement) CloneVT() *Judgement {
-	if m == nil {
-		return (*Judgement)(nil)
-	}
-	r := new(Judgement)
-	r.Verdict = m.Verdict
-	r.Reason = m.Reason
-	r.Explanation = m.Explanation
-	r.WithPending = m.WithPending
-	r.BaselineEquivalent = m.BaselineEquivalent
-	r.SpecVersion = m.SpecVersion
-	r.ModelVersion = m.ModelVersion
-	r.PendingVersion = m.PendingVersion
-	r.Rule = m.Rule
-	r.Grade = m.Grade
-	r.CauseState = m.CauseState
-	r.CauseSeq = m.CauseSeq
-	if rhs := m.MissingCauses; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.MissingCauses = tmpContainer
-	}
-	if rhs := m.AllowedActions; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.AllowedActions = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Judgement) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *Origin) CloneVT() *Origin {
-	if m == nil {
-		return (*Origin)(nil)
-	}
-	r := new(Origin)
-	r.Seq = m.Seq
-	r.Transition = m.Transition.CloneVT()
-	r.Deviates = m.Deviates
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Origin) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *RunViolation) CloneVT() *RunViolation {
-	if m == nil {
-		return (*RunViolation)(nil)
-	}
-	r := new(RunViolation)
-	r.Kind = m.Kind
-	r.Seq = m.Seq
-	r.FoundSeq = m.FoundSeq
-	r.Explanation = m.Explanation
-	r.WhileLearning = m.WhileLearning
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *RunViolation) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *ErrorDetail) CloneVT() *ErrorDetail {
-	if m == nil {
-		return (*ErrorDetail)(nil)
-	}
-	r := new(ErrorDetail)
-	r.Reason = m.Reason
-	r.Message = m.Message
-	r.LeaderId = m.LeaderId
-	r.LeaderAddress = m.LeaderAddress
-	r.Shard = m.Shard
-	r.CurrentSeq = m.CurrentSeq
-	r.NotApplied = m.NotApplied
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *ErrorDetail) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
 
 func (m *Transition) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
