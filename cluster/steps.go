@@ -24,7 +24,7 @@ func (n *Node) Transitions(ctx context.Context, steps []*spexv1.TransitionReques
 }
 
 // TakeSteps is Transitions for the API server. It passes steps to ready as soon as their outcomes are known, so that a slow
-// shard or verdict holds up no other step. It reports whether any step went to another node.
+// shard or verdict holds up no other step, except those that were forwarded with it. It reports whether any step went to another node.
 func (n *Node) TakeSteps(ctx context.Context, steps []*batch.Step, ready batch.Ready) (forwarded bool) {
 	steps = batch.Sift(steps, func(s *batch.Step) *typesv1.ErrorDetail {
 		var err error
@@ -175,13 +175,17 @@ func (r *replica) awaitVerdicts(ctx context.Context, steps []*batch.Step, ready 
 	defer cancel()
 	waiting := slices.DeleteFunc(slices.Clone(steps), func(s *batch.Step) bool { return !awaitsVerdict(s) })
 	ready(slices.DeleteFunc(slices.Clone(steps), awaitsVerdict))
+	var waits sync.WaitGroup
 	for i, s := range waiting {
-		resp := s.Response
-		ref := fsm.StepRef{Key: s.Key(), Incarnation: resp.GetIncarnation(), Seq: resp.GetSeq()}
-		res := r.verdicts.Await(ctx, &fsm.StepResult{Ref: ref, Verdict: resp.GetVerdict(), Duplicate: resp.GetDuplicate(), Index: resp.GetIndex()}, r.machine.Answer)
-		if res.Verdict != typesv1.Verdict_VERDICT_PENDING {
-			s.Response = api.StepResponse(r.id, res)
-		}
-		ready(waiting[i : i+1])
+		waits.Go(func() {
+			resp := s.Response
+			ref := fsm.StepRef{Key: s.Key(), Incarnation: resp.GetIncarnation(), Seq: resp.GetSeq()}
+			res := r.verdicts.Await(ctx, &fsm.StepResult{Ref: ref, Verdict: resp.GetVerdict(), Duplicate: resp.GetDuplicate(), Index: resp.GetIndex()}, r.machine.Answer)
+			if res.Verdict != typesv1.Verdict_VERDICT_PENDING {
+				s.Response = api.StepResponse(r.id, res)
+			}
+			ready(waiting[i : i+1])
+		})
 	}
+	waits.Wait()
 }
