@@ -159,11 +159,12 @@ func (c *Client) DeleteSpecification(ctx context.Context, name string) (*spexv1.
 	})
 	var e *Error
 	if errors.As(err, &e) && e.Reason == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND && e.Attempts > 1 && !e.NotApplied {
-		return &spexv1.DeleteSpecificationResponse{}, nil
+		resp, err = &spexv1.DeleteSpecificationResponse{}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
+	c.versions.noteDeleted(name)
 	c.sawCatalog(resp.GetCatalogIndex())
 	return resp, nil
 }

@@ -137,3 +137,21 @@ func TestOneAddressOfAnotherCluster(t *testing.T) {
 		}
 	})
 }
+
+func TestARestoreBringsBackNoDeletedSpecification(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newNet("a:1")
+		defer net.stop()
+		c := net.client(t, nil, "a:1")
+		defer c.Close()
+		for _, name := range []string{"kept", "deleted"} {
+			_, err := c.ApplySpecification(t.Context(), &typesv1.Specification{Name: name})
+			check(t, err)
+		}
+		_, err := c.DeleteSpecification(t.Context(), "deleted")
+		check(t, err)
+		if c.versions.applyAgain(); len(c.versions.open) != 1 || c.versions.open["kept"] == nil {
+			t.Errorf("the client would apply %v", c.versions.open)
+		}
+	})
+}

@@ -61,6 +61,14 @@ func (v *versions) applyAgain() {
 	clear(v.applied)
 }
 
+// noteDeleted keeps applyAgain from bringing back a specification that the program has deleted.
+func (v *versions) noteDeleted(name string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	delete(v.accepted, name)
+	delete(v.open, name)
+}
+
 func (v *versions) initLocked() {
 	if v.applied == nil {
 		v.applied, v.applying = map[string]uint64{}, make(chan struct{}, 1)
