@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
 	"os"
 	"strings"
 	"sync"
@@ -13,6 +11,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/spexio/spex/internal/tokenuse"
 )
 
 // tokenFileAge is how long the client uses a token from a file before it reads the file again.
@@ -67,19 +67,13 @@ func (s *tokenSource) current() (string, error) {
 	}
 	s.read = time.Now()
 	data, err := os.ReadFile(s.file)
-	// Like the file of admin tokens, it may have lines of comments, and the name of the holder after the token.
-	var fields []string
-	for line := range strings.Lines(string(data)) {
-		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
-			fields = append(fields, strings.Fields(line)...)
-		}
-	}
-	if err == nil && len(fields) == 0 {
+	token := tokenuse.First(string(data))
+	if err == nil && token == "" {
 		err = fmt.Errorf("%s is empty", s.file)
 	}
 	switch {
 	case err == nil:
-		s.token, s.err = fields[0], nil
+		s.token, s.err = token, nil
 	case s.token == "":
 		s.err = fmt.Errorf("client: the file with the token: %w", err)
 	}
@@ -96,7 +90,7 @@ type bearer struct {
 // bearerFor returns what the calls to an address show. secure is set if the connection uses TLS.
 func (s *tokenSource) bearerFor(address string, secure, plain bool) bearer {
 	b := bearer{source: s}
-	if !secure && !plain && !thisMachine(address) {
+	if !secure && !plain && !tokenuse.OnThisMachine(address) {
 		b.refused = fmt.Sprintf("the token is not sent to %s in plain text, where others could read it: connect with TLS (SPEX_CA, Options.TLSFiles), or allow it in a network that encrypts (SPEX_TOKEN_PLAIN=1, Options.PlainToken)", address)
 	}
 	return b
@@ -116,9 +110,3 @@ func (b bearer) GetRequestMetadata(context.Context, ...string) (map[string]strin
 
 // RequireTransportSecurity implements credentials.PerRPCCredentials. bearerFor decides.
 func (bearer) RequireTransportSecurity() bool { return false }
-
-func thisMachine(address string) bool {
-	host, _, _ := net.SplitHostPort(address)
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.Unmap().IsLoopback()
-}

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/cputime"
+	"github.com/spexio/spex/internal/tokenuse"
 )
 
 // target is a system with its connections.
@@ -110,15 +109,14 @@ func authorization(opts client.Options, addrs []string) (string, error) {
 		}
 		opts.Token = string(data)
 	}
-	fields := strings.Fields(opts.Token) // the name of the holder may follow
-	if len(fields) == 0 {
+	token := tokenuse.First(opts.Token)
+	if token == "" {
 		return "", nil
 	}
 	for _, addr := range addrs {
-		host, _, _ := net.SplitHostPort(addr)
-		if opts.TLSFiles == nil && !opts.PlainToken && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		if opts.TLSFiles == nil && !opts.PlainToken && !tokenuse.OnThisMachine(addr) {
 			return "", fmt.Errorf("the token is not sent to %s in plain text: connect with TLS (SPEX_CA), or allow it in a network that encrypts (SPEX_TOKEN_PLAIN=1)", addr)
 		}
 	}
-	return "Bearer " + fields[0], nil
+	return "Bearer " + token, nil
 }

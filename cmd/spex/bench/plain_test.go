@@ -23,7 +23,7 @@ func TestTokenStaysOffPlainNetworks(t *testing.T) {
 	if header, err := authorization(client.Options{Token: "t"}, addrs); err == nil {
 		t.Errorf("plain text: %q", header)
 	}
-	if header, err := authorization(client.Options{Token: "t name\n", TLSFiles: &client.TLSFiles{}}, addrs); header != "Bearer t" || err != nil {
+	if header, err := authorization(client.Options{Token: "# of the shop\nt name\n", TLSFiles: &client.TLSFiles{}}, addrs); header != "Bearer t" || err != nil {
 		t.Errorf("TLS: %q, %v", header, err)
 	}
 }
