@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -116,7 +117,7 @@ func TestLinkFollowsTheTokenOfTheEnvironment(t *testing.T) {
 			}
 		}
 	})
-	for _, o := range []Options{{Token: "own"}, {TLSFiles: &TLSFiles{Cert: "own.crt"}}} {
+	for _, o := range []Options{{Token: "own"}, {TLSFiles: &TLSFiles{Cert: "own.crt"}}, {DialOptions: []grpc.DialOption{grpc.EmptyDialOption{}}}} {
 		if o.tokenFromEnvironment(); o.TokenFile != "" {
 			t.Errorf("the environment overrides %+v", o)
 		}

@@ -118,6 +118,11 @@ func TestAwaitRestore(t *testing.T) {
 		if res, err := as(c, shop).Transition(ctx, "i", "add", "open"); err != nil || res.Seq != 2 {
 			t.Errorf("a step after the restore: %v, %v", res, err)
 		}
+		// A program still knows a catalog index of the lost cluster.
+		begin := &spexv1.InitInstanceRequest{Namespace: "default", Spec: "busy", Id: "j", RequestId: requestID(), MinCatalogIndex: 1 << 40}
+		if _, err := c.Server(0).Node().InitInstance(testContext(t), begin); err != nil {
+			t.Errorf("a new instance after the restore: %v", err)
+		}
 		if at := c.Server(0).Node().LastBackup(); !at.Equal(m.BeganAt) {
 			t.Errorf("the last backup is of %s, want %s", at, m.BeganAt)
 		}
