@@ -15,6 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
+
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/failpoint"
 )
@@ -36,6 +40,8 @@ type window struct {
 	bulk    bool
 	// timed is set if deadlines lead to the window, not steps.
 	timed bool
+	// forwards is set if only steps that a node forwards lead to the window.
+	forwards bool
 }
 
 func at(n int) func(int) int { return func(int) int { return n } }
@@ -63,8 +69,8 @@ var windows = []window{
 	{name: "store/snapshot-written", note: "catalog", action: "kill", hit: at(1)},
 	{name: "store/snapshot-recorded", note: "catalog", action: "kill", hit: at(1)},
 	{name: "cluster/payload-staged", action: "kill", hit: at(1), padding: 300},
-	{name: "cluster/before-forward", action: "kill", hit: spread(60, 37)},
-	{name: "cluster/forwarded-before-reply", action: "kill", hit: spread(60, 41)},
+	{name: "cluster/before-forward", action: "kill", hit: spread(60, 37), forwards: true},
+	{name: "cluster/forwarded-before-reply", action: "kill", hit: spread(60, 41), forwards: true, short: true},
 	{name: "shard/proposed", action: "kill", hit: spread(60, 37)},
 	{name: "store/logs-write", action: "error", hit: spread(150, 83)},
 	{name: "store/logs-durable", action: "kill", hit: spread(200, 71)},
@@ -194,6 +200,14 @@ func (v *victim) revive(t *testing.T, s *servers) {
 	s.start(v.node)
 }
 
+// refuseCalls keeps a client from its streams to the leaders. It then calls the nodes in turn, which forward the steps.
+func refuseCalls(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	if desc.ClientStreams {
+		return nil, grpcstatus.Error(codes.Unimplemented, "no streams of calls in this test")
+	}
+	return open(ctx, desc, conn, method, opts...)
+}
+
 // round forms a cluster in which one node dies in the window, either during the forming or under
 // load. It checks everything after the node has returned.
 func (w window) round(t *testing.T, round int) {
@@ -208,7 +222,11 @@ func (w window) round(t *testing.T, round int) {
 	}
 	died := v.awaitForming(t, s)
 	applyText(t, s, walkSpec(w.padding))
-	load := startWalkers(s.dial(), 6, uint64(time.Now().UnixNano()))
+	var options []grpc.DialOption
+	if w.forwards {
+		options = append(options, grpc.WithChainStreamInterceptor(refuseCalls))
+	}
+	load := startWalkers(s.dial(options...), 6, uint64(time.Now().UnixNano()))
 	defer load.stop()
 	if w.bulk {
 		v.fillLog(t, s)

@@ -19,6 +19,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/freeport"
@@ -291,9 +293,9 @@ func (s *servers) byID(id string) *node {
 	return nil
 }
 
-func (s *servers) dial() *client.Client {
+func (s *servers) dial(options ...grpc.DialOption) *client.Client {
 	s.t.Helper()
-	c, err := client.Dial(context.Background(), client.Options{Addresses: s.addresses(), Timeout: 30 * time.Second, Spread: true})
+	c, err := client.Dial(context.Background(), client.Options{Addresses: s.addresses(), Timeout: 30 * time.Second, Spread: true, DialOptions: options})
 	if err != nil {
 		s.t.Fatal(err)
 	}
