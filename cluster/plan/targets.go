@@ -18,7 +18,7 @@ const (
 	costLearn  = 2               // to keep a replica without a vote
 	costVoter  = 1               // to keep a voter; a leader costs nothing
 	costSound  = -int64(1) << 48 // to keep a sound replica of a shard that needs repair; it outweighs any load
-	costGiveUp = int64(1) << 50  // to keep a copy that has not begun, or is not complete, on a node that is away
+	costGiveUp = int64(1) << 50  // to keep a replica that giveUp wants to move
 	impossible = int64(1) << 60
 )
 
@@ -26,8 +26,8 @@ const (
 // so another node can take its place at the price of a copy, long before Settings.DeadAfter.
 const copyPatience = 30 * time.Second
 
-// giveUp reports whether a node is away for too long to complete its replica of a group. So is the node of a voter
-// that holds up a decommission: the healthy voter may leave only after the repair.
+// giveUp reports whether to move a replica off a node that has been silent for copyPatience. A replica without a vote
+// moves. A voter moves only if it holds up a decommission: another voter must leave, and may not before the repair.
 func (p *planner) giveUp(g *Group, id string) bool {
 	n := p.nodes[id]
 	if n.Alive || n.SilentFor < copyPatience {

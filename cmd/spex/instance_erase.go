@@ -167,7 +167,7 @@ func (o eraseOptions) draw(w io.Writer, p cli.Painter, out erasureJSON) {
 		cli.Printf(w, "erased %s in the namespace %q\n", cli.Plural(out.Matched, "instance"), out.Namespace)
 	}
 	for _, id := range out.Absent {
-		cli.Printf(w, "%s: there is no such instance; the erasure covers what earlier ones have left\n", id)
+		cli.Printf(w, "%s: there is no such instance; if one was deleted or pruned, its traces are erased\n", id)
 	}
 	if o.filter.Where != "" {
 		cli.Printf(w, "--where does not find instances that were deleted or pruned: to erase their identifiers, give them as IDs\n")

@@ -198,7 +198,7 @@ func newAcceptClusterCommand(a *cli.App) *cobra.Command {
 		Short: "Let the waiting steps in a directory go to a new cluster",
 		Long: `The steps in a directory wait while another cluster than their own is at the address,
 until a backup is restored into it. If no restore will come, this command lets them go
-to the cluster at --addr as it is. That refuses the steps of instances that it lacks.`,
+to the cluster at --addr as it is. The cluster refuses the steps of instances that it lacks.`,
 		Example: "  spex refused accept-cluster /var/lib/shop/spex --addr spex-1:7300",
 		Args:    cli.ExactArgs("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -38,7 +38,8 @@ A replica that has not responded in time is shown as unreachable: give a longer
 --timeout where states are large.
 
 With --check the exit status is 1 when the cluster is not healthy, for example for a
-monitor. --wait waits until it is healthy, for example between the restarts of two nodes.`,
+monitor. --wait waits until it is healthy, for example between the restarts of two nodes.
+It also ends when a restore is all that the cluster still needs.`,
 		Example: `  spex cluster status
   spex cluster status --check
   spex cluster status --wait --within 5m`,

@@ -112,7 +112,7 @@ metrics:
   rules: false
   dashboard: false
   labels: {} # by which your Prometheus selects monitors and rules
-  # The rules warn after this many hours without a backup. 0: 3, or 48 if backup.schedule is less than hourly.
+  # The rules warn after this many hours without a backup. 0 means 3, or 48 if backup.schedule skips hours.
   backupMaxAgeHours: 0
 
 # For the pods of the backup, of scaleDown and of 'helm test'.

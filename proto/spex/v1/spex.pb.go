@@ -679,7 +679,7 @@ type InitInstanceRequest struct {
 	// A UUIDv7, or any other id of up to 128 bytes.
 	RequestId string                 `protobuf:"bytes,7,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	// The node waits until it has applied this index of the catalog; see ApplySpecificationResponse.
+	// A node that has not applied this index of the catalog catches up first; see ApplySpecificationResponse.
 	MinCatalogIndex uint64 `protobuf:"varint,9,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -790,7 +790,7 @@ type MockInstanceRequest struct {
 	Meta map[string]string `protobuf:"bytes,6,rep,name=meta,proto3" json:"meta,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// A UUIDv7, or any other id of up to 128 bytes.
 	RequestId string `protobuf:"bytes,7,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// The node waits until it has applied this index of the catalog; see ApplySpecificationResponse.
+	// A node that has not applied this index of the catalog catches up first; see ApplySpecificationResponse.
 	MinCatalogIndex uint64 `protobuf:"varint,8,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
