@@ -31,7 +31,7 @@ func ParseUUID(id *[16]byte, s string) bool {
 	}
 	valid, at := byte(0), 0
 	for i := range id {
-		if s[at] == '-' {
+		if i == 4 || i == 6 || i == 8 || i == 10 {
 			at++
 		}
 		high, low := digitOf[s[at]], digitOf[s[at+1]]
