@@ -47,7 +47,9 @@ func upgradeFrom(t *testing.T, old string) {
 	permits := startPermits(s)
 	restart := func(nd *node, program string) {
 		t.Helper()
-		running := s.startSpex("drill", "--duration", "6s", "--groups", "2", "-o", "json")
+		const duration = 6 * time.Second
+		over := time.After(duration)
+		running := s.startSpex("drill", "--duration", duration.String(), "--groups", "2", "-o", "json")
 		stop := permits.load()
 		defer stop()
 		wait(time.Second) // the restart must fall into the drill
@@ -57,6 +59,8 @@ func upgradeFrom(t *testing.T, old string) {
 		nd.binary = program
 		s.start(nd)
 		s.awaitReady(nd, time.Minute)
+		<-over
+		stop() // the drill ends by comparing the replicas, which under load may never be at one index
 		r := running.wait()
 		if r.code != 0 {
 			t.Fatalf("a drill during the restart of %s: exit status %d\n%s%s", nd.name, r.code, r.stdout, r.stderr)
@@ -64,7 +68,6 @@ func upgradeFrom(t *testing.T, old string) {
 		if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 || report.Counts.Unknown > 0 {
 			t.Errorf("a drill during the restart of %s: %+v", nd.name, report)
 		}
-		stop()
 		s.awaitAgreement(time.Minute)
 	}
 	for stage := 0; ; stage++ {
