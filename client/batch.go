@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -14,7 +15,7 @@ import (
 
 // prepare returns a copy of a step with the namespace and request id filled in.
 func (c *Client) prepare(r *spexv1.TransitionRequest) *spexv1.TransitionRequest {
-	out := r.CloneVT()
+	out := proto.CloneOf(r)
 	if out.Namespace == "" {
 		out.Namespace = c.opts.Namespace
 	}

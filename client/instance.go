@@ -98,7 +98,7 @@ func WithSpecVersion(version uint64) InitOption {
 }
 
 // WithEventClock makes only the event times of its steps decide whether the instance is in time, not the clock of the
-// cluster. It is for steps of the past, and needs feature level 6.
+// cluster. It is for steps of the past, and needs feature level 7.
 func WithEventClock() InitOption {
 	return initOption(func(c *stepCall) { c.init.EventClock = true })
 }
@@ -117,7 +117,7 @@ func WithQuietUntil(t time.Time) StepOption {
 // a time in RFC 3339, and a duration like 90s. The call copies the map. Data reaches histories, backups and
 // notifications: send no secrets.
 //
-// Data needs feature level 6. Below it, the step fails with ErrFeatureLevel, and an asynchronous one waits.
+// Data needs feature level 7. Below it, the step fails with ErrFeatureLevel, and an asynchronous one waits.
 func WithData(data map[string]string) StepOption { return dataOption(data) }
 
 type dataOption map[string]string

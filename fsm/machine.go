@@ -17,7 +17,7 @@ import (
 
 // FeatureLevel is the newest level of entries that this build can apply. A
 // leader proposes nothing above the level that the catalog allows.
-const FeatureLevel = 6
+const FeatureLevel = 7
 
 // levelCounts is the first feature level at which shards count transitions, and follow the runs of instances
 // while a model learns.
@@ -49,7 +49,7 @@ const LevelBehind = 4
 const LevelLookup = 5
 
 // LevelRules is the first feature level with the data of steps, rules, timeouts by state, and withdrawn timeouts.
-const LevelRules = 6
+const LevelRules = 7
 
 // maxTime bounds the clock of a machine, so that adding any of its durations to
 // a time cannot overflow.

@@ -109,6 +109,8 @@ func answerHostile(stream grpc.ServerStream) error {
 		a.NextPageToken = ""
 	case *spexv1.MigrateInstancesResponse:
 		a.NextPageToken = ""
+	case *spexv1.EraseInstancesResponse:
+		a.NextPageToken, a.Failures = "", nil
 	case *spexv1.GetHistoryResponse:
 		a.NextPageToken = ""
 	}
@@ -217,6 +219,7 @@ var hostileCommands = map[string][]string{
 	"spex deviations":           {},
 	"spex diff":                 {"FILE", "MODEL"},
 	"spex instance delete":      {"a"},
+	"spex instance erase":       {"a"},
 	"spex instance get":         {"a"},
 	"spex instance init":        {"a", "b"},
 	"spex instance list":        {},

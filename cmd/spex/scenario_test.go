@@ -205,7 +205,7 @@ func (f *fakeCluster) command(t *testing.T, name string) string {
 	defer f.mu.Unlock()
 	switch name {
 	case "knows-rules":
-		f.level = 6
+		f.level = 7
 	case "lose-n3":
 		s := healthyStatus()
 		s.Nodes[2].Gossip, s.Nodes[2].Reachable = "dead", false

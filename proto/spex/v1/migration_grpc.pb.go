@@ -27,7 +27,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MigrationService helps to change a specification that has instances. It needs feature level 6.
+// MigrationService helps to change a specification that has instances. It needs feature level 7.
 type MigrationServiceClient interface {
 	// TrySpecification judges stored histories by a document, and changes nothing.
 	TrySpecification(ctx context.Context, in *TrySpecificationRequest, opts ...grpc.CallOption) (*TrySpecificationResponse, error)
@@ -67,7 +67,7 @@ func (c *migrationServiceClient) MigrateInstances(ctx context.Context, in *Migra
 // All implementations must embed UnimplementedMigrationServiceServer
 // for forward compatibility.
 //
-// MigrationService helps to change a specification that has instances. It needs feature level 6.
+// MigrationService helps to change a specification that has instances. It needs feature level 7.
 type MigrationServiceServer interface {
 	// TrySpecification judges stored histories by a document, and changes nothing.
 	TrySpecification(context.Context, *TrySpecificationRequest) (*TrySpecificationResponse, error)

@@ -679,9 +679,9 @@ type InitInstanceRequest struct {
 	// A UUIDv7, or any other id of up to 128 bytes.
 	RequestId string                 `protobuf:"bytes,7,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	// The node waits until it has applied this index of the catalog; see ApplySpecificationResponse.
+	// A node that has not applied this index of the catalog catches up first; see ApplySpecificationResponse.
 	MinCatalogIndex uint64 `protobuf:"varint,9,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
-	// Only the event times of its steps decide whether the instance is in time, not the clock: for a replay. It needs feature level 6.
+	// Only the event times of its steps decide whether the instance is in time, not the clock: for a replay. It needs feature level 7.
 	EventClock    bool `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -799,7 +799,7 @@ type MockInstanceRequest struct {
 	Meta map[string]string `protobuf:"bytes,6,rep,name=meta,proto3" json:"meta,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// A UUIDv7, or any other id of up to 128 bytes.
 	RequestId string `protobuf:"bytes,7,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// The node waits until it has applied this index of the catalog; see ApplySpecificationResponse.
+	// A node that has not applied this index of the catalog catches up first; see ApplySpecificationResponse.
 	MinCatalogIndex uint64 `protobuf:"varint,8,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -911,7 +911,7 @@ type TransitionRequest struct {
 	// the cause_timeout of the specification has passed. __initialisation__ stands for the request that begins the instance, whatever its
 	// id. Up to 16; not together with expected_seq.
 	After []string `protobuf:"bytes,180,rep,name=after,proto3" json:"after,omitempty"`
-	// The values that rules read: up to 16 fields and 1 KiB. It needs feature level 6, and servers below level 5 ignore it.
+	// The values that rules read: up to 16 fields and 1 KiB. It needs feature level 7, and servers below level 5 ignore it.
 	Data map[string]string `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For an instance with event_clock: no further step happened until this time, so the deadlines before it have passed.
 	QuietUntil    *timestamppb.Timestamp `protobuf:"bytes,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`

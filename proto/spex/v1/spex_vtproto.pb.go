@@ -7,11 +7,10 @@ package spexv1
 import (
 	fmt "fmt"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
-	timestamppb1 "github.com/planetscale/vtprotobuf/types/known/timestamppb"
+	timestamppb "github.com/planetscale/vtprotobuf/types/known/timestamppb"
 	v1 "github.com/spexio/spex/proto/spex/types/v1"
-	proto "google.golang.org/protobuf/proto"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	timestamppb1 "google.golang.org/protobuf/types/known/timestamppb"
 	io "io"
 )
 
@@ -21,277 +20,6 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
-
-func (m *TransitionRequest) CloneVT() *TransitionRequest {
-	if m == nil {
-		return (*TransitionRequest)(nil)
-	}
-	r := new(TransitionRequest)
-	r.Namespace = m.Namespace
-	r.Id = m.Id
-	r.Action = m.Action
-	r.ToState = m.ToState
-	r.RequestId = m.RequestId
-	r.ExpectedSeq = m.ExpectedSeq
-	r.EventTime = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.EventTime).CloneVT())
-	r.Incarnation = m.Incarnation
-	r.QuietUntil = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.QuietUntil).CloneVT())
-	if rhs := m.After; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.After = tmpContainer
-	}
-	if rhs := m.Data; rhs != nil {
-		tmpContainer := make(map[string]string, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v
-		}
-		r.Data = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *TransitionRequest) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *HeldStep) CloneVT() *HeldStep {
-	if m == nil {
-		return (*HeldStep)(nil)
-	}
-	r := new(HeldStep)
-	r.RequestId = m.RequestId
-	r.Action = m.Action
-	r.ToState = m.ToState
-	r.Time = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.Time).CloneVT())
-	r.EventTime = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.EventTime).CloneVT())
-	r.Until = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.Until).CloneVT())
-	if rhs := m.WaitsFor; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.WaitsFor = tmpContainer
-	}
-	if rhs := m.Data; rhs != nil {
-		tmpContainer := make(map[string]string, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v
-		}
-		r.Data = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *HeldStep) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *StepResponse) CloneVT() *StepResponse {
-	if m == nil {
-		return (*StepResponse)(nil)
-	}
-	r := new(StepResponse)
-	r.Namespace = m.Namespace
-	r.Id = m.Id
-	r.Incarnation = m.Incarnation
-	r.Seq = m.Seq
-	r.FromState = m.FromState
-	r.Action = m.Action
-	r.State = m.State
-	r.Verdict = m.Verdict
-	r.Judgement = m.Judgement.CloneVT()
-	r.Rejected = m.Rejected
-	r.Duplicate = m.Duplicate
-	r.OffModel = m.OffModel
-	r.Spec = m.Spec
-	r.SpecVersion = m.SpecVersion
-	r.ModelVersion = m.ModelVersion
-	r.Shard = m.Shard
-	r.Index = m.Index
-	r.RunViolation = m.RunViolation.CloneVT()
-	r.Allowed = m.Allowed
-	r.Held = m.Held.CloneVT()
-	r.Conformance = m.Conformance
-	r.Explanation = m.Explanation
-	r.Origin = m.Origin.CloneVT()
-	if rhs := m.Meta; rhs != nil {
-		tmpContainer := make(map[string]string, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v
-		}
-		r.Meta = tmpContainer
-	}
-	if rhs := m.LastSteps; rhs != nil {
-		tmpContainer := make([]*Step, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v.CloneVT()
-		}
-		r.LastSteps = tmpContainer
-	}
-	if rhs := m.BrokenRules; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.BrokenRules = tmpContainer
-	}
-	if rhs := m.UncheckedRules; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.UncheckedRules = tmpContainer
-	}
-	if rhs := m.Findings; rhs != nil {
-		tmpContainer := make([]*v1.Finding, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v.CloneVT()
-		}
-		r.Findings = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *StepResponse) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *TransitionBatchRequest) CloneVT() *TransitionBatchRequest {
-	if m == nil {
-		return (*TransitionBatchRequest)(nil)
-	}
-	r := new(TransitionBatchRequest)
-	if rhs := m.Transitions; rhs != nil {
-		tmpContainer := make([]*TransitionRequest, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v.CloneVT()
-		}
-		r.Transitions = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *TransitionBatchRequest) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *TransitionResult) CloneVT() *TransitionResult {
-	if m == nil {
-		return (*TransitionResult)(nil)
-	}
-	r := new(TransitionResult)
-	r.RequestId = m.RequestId
-	if m.Outcome != nil {
-		r.Outcome = m.Outcome.(interface {
-			CloneVT() isTransitionResult_Outcome
-		}).CloneVT()
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *TransitionResult) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *TransitionResult_Response) CloneVT() isTransitionResult_Outcome {
-	if m == nil {
-		return (*TransitionResult_Response)(nil)
-	}
-	r := new(TransitionResult_Response)
-	r.Response = m.Response.CloneVT()
-	return r
-}
-
-func (m *TransitionResult_Error) CloneVT() isTransitionResult_Outcome {
-	if m == nil {
-		return (*TransitionResult_Error)(nil)
-	}
-	r := new(TransitionResult_Error)
-	r.Error = m.Error.CloneVT()
-	return r
-}
-
-func (m *TransitionBatchResponse) CloneVT() *TransitionBatchResponse {
-	if m == nil {
-		return (*TransitionBatchResponse)(nil)
-	}
-	r := new(TransitionBatchResponse)
-	if rhs := m.Results; rhs != nil {
-		tmpContainer := make([]*TransitionResult, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v.CloneVT()
-		}
-		r.Results = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *TransitionBatchResponse) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *Step) CloneVT() *Step {
-	if m == nil {
-		return (*Step)(nil)
-	}
-	r := new(Step)
-	r.Seq = m.Seq
-	r.FromState = m.FromState
-	r.Action = m.Action
-	r.State = m.State
-	r.Time = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.Time).CloneVT())
-	r.EventTime = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.EventTime).CloneVT())
-	r.Verdict = m.Verdict
-	r.Judgement = m.Judgement.CloneVT()
-	r.RunViolation = m.RunViolation.CloneVT()
-	r.Allowed = m.Allowed
-	r.Conformance = m.Conformance
-	r.Explanation = m.Explanation
-	r.Origin = m.Origin.CloneVT()
-	r.TimedOut = m.TimedOut
-	if rhs := m.Data; rhs != nil {
-		tmpContainer := make(map[string]string, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v
-		}
-		r.Data = tmpContainer
-	}
-	if rhs := m.Findings; rhs != nil {
-		tmpContainer := make([]*v1.Finding, len(rhs))
-		for k, v := range rhs {
-			tmpContainer[k] = v.CloneVT()
-		}
-		r.Findings = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Step) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
 
 func (m *TransitionRequest) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
@@ -324,7 +52,7 @@ func (m *TransitionRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		copy(dAtA[i:], m.unknownFields)
 	}
 	if m.QuietUntil != nil {
-		size, err := (*timestamppb1.Timestamp)(m.QuietUntil).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.QuietUntil).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -373,7 +101,7 @@ func (m *TransitionRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x40
 	}
 	if m.EventTime != nil {
-		size, err := (*timestamppb1.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -477,7 +205,7 @@ func (m *HeldStep) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		}
 	}
 	if m.Until != nil {
-		size, err := (*timestamppb1.Timestamp)(m.Until).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.Until).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -487,7 +215,7 @@ func (m *HeldStep) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x3a
 	}
 	if m.EventTime != nil {
-		size, err := (*timestamppb1.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -497,7 +225,7 @@ func (m *HeldStep) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x32
 	}
 	if m.Time != nil {
-		size, err := (*timestamppb1.Timestamp)(m.Time).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.Time).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -1162,7 +890,7 @@ func (m *Step) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x38
 	}
 	if m.EventTime != nil {
-		size, err := (*timestamppb1.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.EventTime).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -1172,7 +900,7 @@ func (m *Step) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x32
 	}
 	if m.Time != nil {
-		size, err := (*timestamppb1.Timestamp)(m.Time).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.Time).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -1240,7 +968,7 @@ func (m *TransitionRequest) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.ExpectedSeq))
 	}
 	if m.EventTime != nil {
-		l = (*timestamppb1.Timestamp)(m.EventTime).SizeVT()
+		l = (*timestamppb.Timestamp)(m.EventTime).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Incarnation != 0 {
@@ -1261,7 +989,7 @@ func (m *TransitionRequest) SizeVT() (n int) {
 		}
 	}
 	if m.QuietUntil != nil {
-		l = (*timestamppb1.Timestamp)(m.QuietUntil).SizeVT()
+		l = (*timestamppb.Timestamp)(m.QuietUntil).SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
@@ -1293,15 +1021,15 @@ func (m *HeldStep) SizeVT() (n int) {
 		}
 	}
 	if m.Time != nil {
-		l = (*timestamppb1.Timestamp)(m.Time).SizeVT()
+		l = (*timestamppb.Timestamp)(m.Time).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.EventTime != nil {
-		l = (*timestamppb1.Timestamp)(m.EventTime).SizeVT()
+		l = (*timestamppb.Timestamp)(m.EventTime).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Until != nil {
-		l = (*timestamppb1.Timestamp)(m.Until).SizeVT()
+		l = (*timestamppb.Timestamp)(m.Until).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if len(m.Data) > 0 {
@@ -1538,11 +1266,11 @@ func (m *Step) SizeVT() (n int) {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Time != nil {
-		l = (*timestamppb1.Timestamp)(m.Time).SizeVT()
+		l = (*timestamppb.Timestamp)(m.Time).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.EventTime != nil {
-		l = (*timestamppb1.Timestamp)(m.EventTime).SizeVT()
+		l = (*timestamppb.Timestamp)(m.EventTime).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Verdict != 0 {
@@ -1830,9 +1558,9 @@ func (m *TransitionRequest) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.EventTime == nil {
-				m.EventTime = &timestamppb.Timestamp{}
+				m.EventTime = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2044,9 +1772,9 @@ func (m *TransitionRequest) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.QuietUntil == nil {
-				m.QuietUntil = &timestamppb.Timestamp{}
+				m.QuietUntil = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.QuietUntil).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.QuietUntil).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2259,9 +1987,9 @@ func (m *HeldStep) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Time == nil {
-				m.Time = &timestamppb.Timestamp{}
+				m.Time = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.Time).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.Time).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2295,9 +2023,9 @@ func (m *HeldStep) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.EventTime == nil {
-				m.EventTime = &timestamppb.Timestamp{}
+				m.EventTime = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2331,9 +2059,9 @@ func (m *HeldStep) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Until == nil {
-				m.Until = &timestamppb.Timestamp{}
+				m.Until = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.Until).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.Until).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3918,9 +3646,9 @@ func (m *Step) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Time == nil {
-				m.Time = &timestamppb.Timestamp{}
+				m.Time = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.Time).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.Time).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3954,9 +3682,9 @@ func (m *Step) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.EventTime == nil {
-				m.EventTime = &timestamppb.Timestamp{}
+				m.EventTime = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.EventTime).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

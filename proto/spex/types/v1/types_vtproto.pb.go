@@ -7,12 +7,11 @@ package typesv1
 import (
 	fmt "fmt"
 	protohelpers "github.com/planetscale/vtprotobuf/protohelpers"
-	durationpb1 "github.com/planetscale/vtprotobuf/types/known/durationpb"
-	timestamppb1 "github.com/planetscale/vtprotobuf/types/known/timestamppb"
-	proto "google.golang.org/protobuf/proto"
+	durationpb "github.com/planetscale/vtprotobuf/types/known/durationpb"
+	timestamppb "github.com/planetscale/vtprotobuf/types/known/timestamppb"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	durationpb "google.golang.org/protobuf/types/known/durationpb"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	durationpb1 "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb1 "google.golang.org/protobuf/types/known/timestamppb"
 	io "io"
 )
 
@@ -22,191 +21,6 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
-
-func (m *Transition) CloneVT() *Transition {
-	if m == nil {
-		return (*Transition)(nil)
-	}
-	r := new(Transition)
-	r.From = m.From
-	r.Action = m.Action
-	r.To = m.To
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Transition) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *ErrorPolicy) CloneVT() *ErrorPolicy {
-	if m == nil {
-		return (*ErrorPolicy)(nil)
-	}
-	r := new(ErrorPolicy)
-	r.DeviationStillEquivalent = m.DeviationStillEquivalent
-	r.DeviationNotEquivalent = m.DeviationNotEquivalent
-	r.TransitionTimeout = m.TransitionTimeout
-	r.CoverageGap = m.CoverageGap
-	r.Rule = m.Rule
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *ErrorPolicy) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *Finding) CloneVT() *Finding {
-	if m == nil {
-		return (*Finding)(nil)
-	}
-	r := new(Finding)
-	r.Kind = m.Kind
-	r.Rule = m.Rule
-	r.Seq = m.Seq
-	r.Action = m.Action
-	r.Within = (*durationpb.Duration)((*durationpb1.Duration)(m.Within).CloneVT())
-	r.Deadline = (*timestamppb.Timestamp)((*timestamppb1.Timestamp)(m.Deadline).CloneVT())
-	r.Withdrawn = m.Withdrawn
-	r.Reason = m.Reason
-	r.Field = m.Field
-	r.Text = m.Text
-	r.FieldSeq = m.FieldSeq
-	r.Explanation = m.Explanation
-	r.SpecVersion = m.SpecVersion
-	if rhs := m.Key; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.Key = tmpContainer
-	}
-	if rhs := m.Values; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.Values = tmpContainer
-	}
-	if rhs := m.MissingCauses; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.MissingCauses = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Finding) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *Judgement) CloneVT() *Judgement {
-	if m == nil {
-		return (*Judgement)(nil)
-	}
-	r := new(Judgement)
-	r.Verdict = m.Verdict
-	r.Reason = m.Reason
-	r.Explanation = m.Explanation
-	r.WithPending = m.WithPending
-	r.BaselineEquivalent = m.BaselineEquivalent
-	r.SpecVersion = m.SpecVersion
-	r.ModelVersion = m.ModelVersion
-	r.PendingVersion = m.PendingVersion
-	r.Rule = m.Rule
-	r.Grade = m.Grade
-	r.CauseState = m.CauseState
-	r.CauseSeq = m.CauseSeq
-	if rhs := m.MissingCauses; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.MissingCauses = tmpContainer
-	}
-	if rhs := m.AllowedActions; rhs != nil {
-		tmpContainer := make([]string, len(rhs))
-		copy(tmpContainer, rhs)
-		r.AllowedActions = tmpContainer
-	}
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Judgement) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *Origin) CloneVT() *Origin {
-	if m == nil {
-		return (*Origin)(nil)
-	}
-	r := new(Origin)
-	r.Seq = m.Seq
-	r.Transition = m.Transition.CloneVT()
-	r.Deviates = m.Deviates
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *Origin) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *RunViolation) CloneVT() *RunViolation {
-	if m == nil {
-		return (*RunViolation)(nil)
-	}
-	r := new(RunViolation)
-	r.Kind = m.Kind
-	r.Seq = m.Seq
-	r.FoundSeq = m.FoundSeq
-	r.Explanation = m.Explanation
-	r.WhileLearning = m.WhileLearning
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *RunViolation) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
-
-func (m *ErrorDetail) CloneVT() *ErrorDetail {
-	if m == nil {
-		return (*ErrorDetail)(nil)
-	}
-	r := new(ErrorDetail)
-	r.Reason = m.Reason
-	r.Message = m.Message
-	r.LeaderId = m.LeaderId
-	r.LeaderAddress = m.LeaderAddress
-	r.Shard = m.Shard
-	r.CurrentSeq = m.CurrentSeq
-	r.NotApplied = m.NotApplied
-	if len(m.unknownFields) > 0 {
-		r.unknownFields = make([]byte, len(m.unknownFields))
-		copy(r.unknownFields, m.unknownFields)
-	}
-	return r
-}
-
-func (m *ErrorDetail) CloneMessageVT() proto.Message {
-	return m.CloneVT()
-}
 
 func (m *Transition) MarshalVT() (dAtA []byte, err error) {
 	if m == nil {
@@ -412,7 +226,7 @@ func (m *Finding) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x48
 	}
 	if m.Deadline != nil {
-		size, err := (*timestamppb1.Timestamp)(m.Deadline).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*timestamppb.Timestamp)(m.Deadline).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -422,7 +236,7 @@ func (m *Finding) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x42
 	}
 	if m.Within != nil {
-		size, err := (*durationpb1.Duration)(m.Within).MarshalToSizedBufferVT(dAtA[:i])
+		size, err := (*durationpb.Duration)(m.Within).MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -894,11 +708,11 @@ func (m *Finding) SizeVT() (n int) {
 		}
 	}
 	if m.Within != nil {
-		l = (*durationpb1.Duration)(m.Within).SizeVT()
+		l = (*durationpb.Duration)(m.Within).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Deadline != nil {
-		l = (*timestamppb1.Timestamp)(m.Deadline).SizeVT()
+		l = (*timestamppb.Timestamp)(m.Deadline).SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Withdrawn {
@@ -1596,9 +1410,9 @@ func (m *Finding) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Within == nil {
-				m.Within = &durationpb.Duration{}
+				m.Within = &durationpb1.Duration{}
 			}
-			if err := (*durationpb1.Duration)(m.Within).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*durationpb.Duration)(m.Within).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1632,9 +1446,9 @@ func (m *Finding) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Deadline == nil {
-				m.Deadline = &timestamppb.Timestamp{}
+				m.Deadline = &timestamppb1.Timestamp{}
 			}
-			if err := (*timestamppb1.Timestamp)(m.Deadline).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := (*timestamppb.Timestamp)(m.Deadline).UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
