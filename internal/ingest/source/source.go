@@ -1,0 +1,135 @@
+// Package source is the contract between a source of records, such as a file, a topic or
+// a database, and the pipeline of spex ingest, which maps records to steps and stores them.
+package source
+
+import (
+	"context"
+	"log/slog"
+	"strconv"
+	"time"
+)
+
+// A Source reads records.
+type Source interface {
+	// Read hands records to the sink, those of one entity in their order. It waits out
+	// outages, and reports them to the sink. It returns nil at the end of the input,
+	// the error of ctx or of the sink, or an error that only a person can resolve.
+	//
+	// The sink outlives ctx by a few seconds. So a source that is told to stop can call
+	// Flush with context.WithoutCancel(ctx), and confirm what has been stored.
+	Read(ctx context.Context, sink Sink) error
+}
+
+// Options is what every source is made with, besides its part of the mapping.
+type Options struct {
+	// Name is the name of the mapping: 1 to 48 of a-z, 0-9, _ and -. Copies of one mapping
+	// share it. It is the basis for the default name of a slot or a consumer group.
+	Name string
+	// ReadOnly is set for dry runs and discovery. The source confirms nothing, leaves
+	// nothing behind, and does not disturb a copy that ingests at the same time.
+	ReadOnly bool
+	// Getenv reads the variables that hold secrets.
+	Getenv func(name string) string
+	// Log takes what an operator should know. It must get no secret.
+	Log *slog.Logger
+}
+
+// A Sink takes what a source reads. Put, Mark and Flush are for one goroutine at a time;
+// Report may be called concurrently.
+type Sink interface {
+	// Put takes a record. It blocks while too much waits for Spex, which lasts as long as
+	// an outage. If it returns the error of ctx, it has not taken the record, and may be
+	// called again. Any other error ends the run.
+	Put(ctx context.Context, r Record) error
+	// Mark has stored called once every record put so far is stored in Spex or skipped
+	// for good: at once, if nothing waits. A later mark must cover the earlier ones,
+	// since it may replace them. Marks are called in order, from any goroutine, and must
+	// neither block nor call the sink. Mark does not block.
+	Mark(stored func())
+	// Flush waits until every record put so far is stored or skipped, and the last mark
+	// has been called.
+	Flush(ctx context.Context) error
+	// Report replaces the status that progress, metrics and the health check show. Until
+	// the first report, the source counts as starting.
+	Report(Status)
+}
+
+// A Record is one event of a source. It must be the same whenever it is read again.
+type Record struct {
+	// JSON is the valid JSON object that the mapping calls e. Changes of rows have
+	// Debezium's shape: op (c, u, d or r), before, after and source.
+	JSON string
+	// Err, instead of JSON, says why the record cannot be read. The mapping decides
+	// whether it is skipped or stops the run.
+	Err  error
+	Kind Kind
+	// Place tells a person where the record is.
+	Place Place
+	// Position makes a record count once. With the instance, it also identifies the event.
+	Position Position
+	// EventID identifies an event that may recur at another position. It may be empty.
+	EventID string
+	// Time is when the event happened, or zero if the source does not know.
+	Time time.Time
+}
+
+// Kind says how the steps of a record are judged.
+type Kind uint8
+
+const (
+	// Change is something that happened. It gets a verdict.
+	Change Kind = iota
+	// Snapshot is an entity as it was found. It is adopted if Spex does not know it, and
+	// otherwise changes nothing.
+	Snapshot
+	// Resync is an entity as it was found after a gap. Its instance moves to the reported
+	// state without a verdict, or is adopted.
+	Resync
+	// Delete says that the entity is gone. JSON has its key under before, and after is
+	// null. The mapping's on_delete decides what follows.
+	Delete
+)
+
+// A Position orders the records of one entity within a stream: by Offset, then by Index.
+// Spex drops a step that is not past the position that its instance has for the stream.
+type Position struct {
+	// Stream names the sequence in at most 64 bytes: a partition, a file, a database
+	// system. Without it the record has no position.
+	Stream string
+	Offset uint64
+	// Index is below 1<<56: the pipeline appends the number of the mapping's step.
+	Index uint64
+}
+
+// A Place is written as Prefix and Number: "events.jsonl:" and 12. It has two parts so
+// that no text is built for the many records that nobody asks about.
+type Place struct {
+	Prefix string
+	Number int64
+}
+
+// String returns the place for a message.
+func (p Place) String() string { return p.Prefix + strconv.FormatInt(p.Number, 10) }
+
+// Status is how a source is doing.
+type Status struct {
+	// Err says why the source cannot be read at present. The pipeline logs when an outage
+	// begins and ends. It must hold no secret.
+	Err error
+	// Standby is set while another copy does the work. That is healthy.
+	Standby bool
+	// Lag is how much the source has that is not confirmed, in LagUnit.
+	Lag     int64
+	LagUnit Unit
+	// Gaps counts how often, in this run, the source had lost records before they were read.
+	Gaps int
+}
+
+// Unit is what a lag is counted in. It is empty if the lag is unknown.
+type Unit string
+
+// The units of a lag.
+const (
+	Bytes   Unit = "bytes"
+	Records Unit = "records"
+)

@@ -1,0 +1,273 @@
+// Package jsonrecords reads JSON objects from JSON Lines or from a JSON array, in bounded
+// memory and with the place of each. Records stay text, so their numbers stay exact.
+package jsonrecords
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+)
+
+// DefaultMaxBytes is the largest record, unless Options says otherwise.
+const DefaultMaxBytes = 1 << 20
+
+const (
+	space = " \t\r\n"
+	bom   = "\xef\xbb\xbf"
+)
+
+// Options configures a Reader. The zero value is ready for use.
+type Options struct {
+	// MaxBytes is the largest record. 0 means DefaultMaxBytes.
+	MaxBytes int
+	// LinesOnly takes the input as JSON Lines, however it begins. Otherwise it is an
+	// array if it begins with "[{" or "[]", and a sequence of indented objects, as jq
+	// writes them, if its first line is "{".
+	LinesOnly bool
+}
+
+// A Record is an object with its place.
+type Record struct {
+	Value Value
+	// Line is where it begins, from 1.
+	Line int
+	// Offset is the number of bytes before it.
+	Offset int64
+}
+
+// An Error is a record that cannot be read.
+type Error struct {
+	Line int
+	Err  error
+	// Fatal says that the next record cannot be found. It is never set for JSON Lines.
+	Fatal bool
+}
+
+// Error returns the line and the reason.
+func (e *Error) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
+
+// Unwrap returns the reason.
+func (e *Error) Unwrap() error { return e.Err }
+
+// expecting is what a Reader looks for next.
+type expecting uint8
+
+const (
+	start expecting = iota
+	line
+	restOfLine // of one that is too long
+	object     // outside an array
+	firstElement
+	element
+	comma
+)
+
+// A Reader reads records from UTF-8, with or without a byte order mark. It returns each
+// as soon as it is complete, so the input may be a pipe. It is not for concurrent use.
+type Reader struct {
+	in      *bufio.Reader
+	options Options
+	next    expecting
+	line    int
+	offset  int64
+	record  []byte
+	failed  error
+}
+
+// NewReader returns a reader of in.
+func NewReader(in io.Reader, o Options) *Reader {
+	o.MaxBytes = cmp.Or(o.MaxBytes, DefaultMaxBytes)
+	return &Reader{in: bufio.NewReaderSize(in, 64<<10), options: o, line: 1}
+}
+
+// Offset returns how many bytes have been used.
+func (r *Reader) Offset() int64 { return r.offset }
+
+// Next returns the next record, or io.EOF. It passes over empty lines. With an *Error the
+// record has only its place, and reading may go on unless the error is fatal. Any other
+// error is that of the input.
+func (r *Reader) Next() (Record, error) {
+	if r.failed == nil {
+		r.failed = r.seek()
+	}
+	if r.failed != nil {
+		return Record{Line: r.line, Offset: r.offset}, r.failed
+	}
+	rec := Record{Line: r.line, Offset: r.offset}
+	r.record = r.record[:0]
+	if r.next == line {
+		r.failed = r.readLine()
+	} else {
+		r.failed = r.readValue()
+	}
+	if r.failed != nil {
+		return rec, r.failed
+	}
+	var err error
+	if len(r.record) > r.options.MaxBytes {
+		err = r.tooLarge()
+	} else if rec.Value, err = Parse(string(r.record)); err == nil {
+		return rec, nil
+	}
+	return rec, &Error{Line: rec.Line, Err: err}
+}
+
+func (r *Reader) tooLarge() error {
+	return fmt.Errorf("the record has more than %d bytes", r.options.MaxBytes)
+}
+
+// seek goes to the first byte of the next record.
+func (r *Reader) seek() error {
+	for {
+		ahead, err := r.in.Peek(1)
+		if err == io.EOF && r.next >= firstElement {
+			return &Error{r.line, errors.New("the array has no closing bracket: the input is cut off"), true}
+		} else if err != nil {
+			return err
+		}
+		switch c := ahead[0]; {
+		case r.next == restOfLine:
+			if c == '\n' {
+				r.next = line
+			}
+		case isSpace(c):
+		case c == bom[0] && r.startsWith(bom): // Also later than at the start: files get concatenated.
+			r.skip(len(bom) - 1)
+		case r.next == start:
+			r.next = r.layout(c)
+			continue
+		case r.next == object && c == '[':
+			r.next = firstElement
+		case c == ']' && (r.next == firstElement || r.next == comma):
+			r.next = object
+		case r.next == comma && c == ',':
+			r.next = element
+		case r.next == comma:
+			return &Error{r.line, errors.New("a comma or a closing bracket is missing after a record"), true}
+		default:
+			return nil
+		}
+		r.skip(1)
+	}
+}
+
+// layout decides by the first bytes, of which c is the very first, whether records are
+// lines. A log may well begin with "[INFO]".
+func (r *Reader) layout(c byte) expecting {
+	if r.options.LinesOnly || c != '[' && c != '{' {
+		return line
+	}
+	for n := 2; ; n++ {
+		ahead, err := r.in.Peek(n)
+		if err != nil {
+			return object
+		}
+		switch next := ahead[n-1]; {
+		case next == '\n', c == '[' && (next == '{' || next == ']'):
+			return object
+		case !isSpace(next):
+			return line
+		}
+	}
+}
+
+// readLine reads to the end of the line, or until it is too long: it may never end.
+func (r *Reader) readLine() error {
+	for {
+		part, err := r.in.ReadSlice('\n')
+		r.offset += int64(len(part))
+		r.record = append(r.record, part...)
+		switch {
+		case err == nil || err == io.EOF:
+			r.line++
+			r.record = bytes.TrimRight(r.record, "\r\n")
+			return nil
+		case err != bufio.ErrBufferFull:
+			return err
+		case len(r.record) > r.options.MaxBytes+len("\r"):
+			r.next = restOfLine
+			return nil
+		}
+	}
+}
+
+// readValue reads to the end of a value that may span lines.
+func (r *Reader) readValue() error {
+	first := r.line
+	if r.next != object {
+		r.next = comma
+	}
+	var n nesting
+	for {
+		if _, err := r.in.Peek(1); err == io.EOF {
+			return &Error{first, errors.New("the record does not end: the input is cut off, or a quote or bracket is missing"), true}
+		} else if err != nil {
+			return err
+		}
+		part, _ := r.in.Peek(r.in.Buffered())
+		size, ended := n.end(part)
+		r.record = append(r.record, part[:size]...)
+		r.skip(size)
+		switch {
+		case len(r.record) > r.options.MaxBytes:
+			return &Error{first, r.tooLarge(), true}
+		case len(r.record) == 0:
+			return &Error{first, fmt.Errorf("a record is missing before %q", part[0]), true}
+		case ended:
+			return nil
+		}
+	}
+}
+
+func (r *Reader) startsWith(prefix string) bool {
+	ahead, _ := r.in.Peek(len(prefix))
+	return string(ahead) == prefix
+}
+
+// skip uses up n bytes that are in the buffer.
+func (r *Reader) skip(n int) {
+	used, _ := r.in.Peek(n)
+	r.line += bytes.Count(used, []byte{'\n'})
+	r.offset += int64(n)
+	_, _ = r.in.Discard(n)
+}
+
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
+
+// nesting follows the brackets of JSON text, which need not be valid.
+type nesting struct {
+	depth           int
+	quoted, escaped bool
+}
+
+func (n *nesting) take(c byte) {
+	switch {
+	case n.escaped:
+		n.escaped = false
+	case c == '"':
+		n.quoted = !n.quoted
+	case n.quoted:
+		n.escaped = c == '\\'
+	case c == '{' || c == '[':
+		n.depth++
+	case c == '}' || c == ']':
+		n.depth--
+	}
+}
+
+// end takes the bytes of part that belong to the value, and says whether it ends with them.
+func (n *nesting) end(part []byte) (size int, ended bool) {
+	for i, c := range part {
+		outside := n.depth == 0
+		if outside && !n.quoted && (c == ',' || c == ']' || c == '}' || c == '\n') {
+			return i, true
+		}
+		if n.take(c); !outside && n.depth == 0 {
+			return i + 1, true
+		}
+	}
+	return len(part), false
+}
