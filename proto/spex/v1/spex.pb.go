@@ -895,7 +895,9 @@ type TransitionRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Id        string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Action    string                 `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
+	// May be empty, from feature level 8 on: then Spex takes the action that leads to to_state, of several the first by name.
+	// If none does, the step is forbidden. If the instance is in to_state already, there is no step.
+	Action string `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	// May be empty: then the specification determines the state.
 	ToState string `protobuf:"bytes,4,opt,name=to_state,json=toState,proto3" json:"to_state,omitempty"`
 	// Any text of up to 128 bytes. A UUIDv7 carries its time, so Spex refuses one that
@@ -914,9 +916,40 @@ type TransitionRequest struct {
 	// The values that rules read: up to 16 fields and 1 KiB. It needs feature level 7, and servers below level 5 ignore it.
 	Data map[string]string `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For an instance with event_clock: no further step happened until this time, so the deadlines before it have passed.
-	QuietUntil    *timestamppb.Timestamp `protobuf:"bytes,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	QuietUntil *timestamppb.Timestamp `protobuf:"bytes,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
+	// The state that the step came from. If the instance is in another, Spex first stores a forbidden step __missed__ to
+	// from_state, and the response has the judgement of that one. This field and all below need feature level 8.
+	FromState string `protobuf:"bytes,600,opt,name=from_state,json=fromState,proto3" json:"from_state,omitempty"`
+	// A request whose position is not after the last one that the instance has of this source does nothing. Every request that is not
+	// refused moves the position, also one that is held or is no step. So send the requests of an instance in order: in one
+	// batch, or each after the response to the one before. Not together with expected_seq.
+	Position *v1.Position `protobuf:"bytes,601,opt,name=position,proto3" json:"position,omitempty"`
+	// The specification of the instance; one of another specification is refused. adopt, begins, snapshot and resync need it.
+	Spec string `protobuf:"bytes,602,opt,name=spec,proto3" json:"spec,omitempty"`
+	// Adopt the instance if it is unknown: in from_state, and then the step is judged; else in to_state; else where the action
+	// leads, and if that is not one state, the request is skipped. An adopted instance has deadlines, and the totals of its rules are unchecked.
+	// A state that the specification lacks is forbidden.
+	Adopt bool `protobuf:"varint,603,opt,name=adopt,proto3" json:"adopt,omitempty"`
+	// Skip the request if the instance is unknown, instead of refusing it. To hold it, put __initialisation__ into after.
+	SkipUnknown bool `protobuf:"varint,604,opt,name=skip_unknown,json=skipUnknown,proto3" json:"skip_unknown,omitempty"`
+	// The instance begins, in to_state or else the initial state. This is judged as an initialisation. An action that the initial state allows
+	// is taken as the first step; any other is ignored. For a known instance, the request is a step to that state.
+	// At most one of begins, snapshot, resync and forget may be set. They ignore adopt, skip_unknown, from_state and after.
+	Begins bool `protobuf:"varint,605,opt,name=begins,proto3" json:"begins,omitempty"`
+	// The instance exists, in to_state: adopt it if it is unknown, and otherwise change nothing. action and data are ignored.
+	Snapshot bool `protobuf:"varint,606,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Like snapshot, after a gap in the source: a known instance moves to to_state, and only that state is checked. The deadlines
+	// of what it may have done meanwhile are dropped or withdrawn, and its totals are unchecked from now on.
+	Resync bool `protobuf:"varint,607,opt,name=resync,proto3" json:"resync,omitempty"`
+	// Delete the instance. action, to_state and data are ignored.
+	Forget bool `protobuf:"varint,608,opt,name=forget,proto3" json:"forget,omitempty"`
+	// For an instance that begins or is adopted; see InitInstanceRequest.
+	SpecVersion     uint64            `protobuf:"varint,609,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	Meta            map[string]string `protobuf:"bytes,610,rep,name=meta,proto3" json:"meta,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	EventClock      bool              `protobuf:"varint,611,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	MinCatalogIndex uint64            `protobuf:"varint,612,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TransitionRequest) Reset() {
@@ -1024,6 +1057,97 @@ func (x *TransitionRequest) GetQuietUntil() *timestamppb.Timestamp {
 		return x.QuietUntil
 	}
 	return nil
+}
+
+func (x *TransitionRequest) GetFromState() string {
+	if x != nil {
+		return x.FromState
+	}
+	return ""
+}
+
+func (x *TransitionRequest) GetPosition() *v1.Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *TransitionRequest) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *TransitionRequest) GetAdopt() bool {
+	if x != nil {
+		return x.Adopt
+	}
+	return false
+}
+
+func (x *TransitionRequest) GetSkipUnknown() bool {
+	if x != nil {
+		return x.SkipUnknown
+	}
+	return false
+}
+
+func (x *TransitionRequest) GetBegins() bool {
+	if x != nil {
+		return x.Begins
+	}
+	return false
+}
+
+func (x *TransitionRequest) GetSnapshot() bool {
+	if x != nil {
+		return x.Snapshot
+	}
+	return false
+}
+
+func (x *TransitionRequest) GetResync() bool {
+	if x != nil {
+		return x.Resync
+	}
+	return false
+}
+
+func (x *TransitionRequest) GetForget() bool {
+	if x != nil {
+		return x.Forget
+	}
+	return false
+}
+
+func (x *TransitionRequest) GetSpecVersion() uint64 {
+	if x != nil {
+		return x.SpecVersion
+	}
+	return 0
+}
+
+func (x *TransitionRequest) GetMeta() map[string]string {
+	if x != nil {
+		return x.Meta
+	}
+	return nil
+}
+
+func (x *TransitionRequest) GetEventClock() bool {
+	if x != nil {
+		return x.EventClock
+	}
+	return false
+}
+
+func (x *TransitionRequest) GetMinCatalogIndex() uint64 {
+	if x != nil {
+		return x.MinCatalogIndex
+	}
+	return 0
 }
 
 // HeldStep is a stored step that waits for the steps that it follows from.
@@ -1283,8 +1407,11 @@ type StepResponse struct {
 	BrokenRules    []string      `protobuf:"bytes,500,rep,name=broken_rules,json=brokenRules,proto3" json:"broken_rules,omitempty"`
 	UncheckedRules []string      `protobuf:"bytes,501,rep,name=unchecked_rules,json=uncheckedRules,proto3" json:"unchecked_rules,omitempty"`
 	Findings       []*v1.Finding `protobuf:"bytes,502,rep,name=findings,proto3" json:"findings,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What the request did. A duplicate has the effect of the first request.
+	Effect        v1.Effect   `protobuf:"varint,600,opt,name=effect,proto3,enum=spex.types.v1.Effect" json:"effect,omitempty"`
+	Kind          v1.StepKind `protobuf:"varint,601,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepResponse) Reset() {
@@ -1511,6 +1638,20 @@ func (x *StepResponse) GetFindings() []*v1.Finding {
 		return x.Findings
 	}
 	return nil
+}
+
+func (x *StepResponse) GetEffect() v1.Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return v1.Effect(0)
+}
+
+func (x *StepResponse) GetKind() v1.StepKind {
+	if x != nil {
+		return x.Kind
+	}
+	return v1.StepKind(0)
 }
 
 type TransitionBatchRequest struct {
@@ -2254,7 +2395,11 @@ type Instance struct {
 	OverdueRules   []string `protobuf:"bytes,501,rep,name=overdue_rules,json=overdueRules,proto3" json:"overdue_rules,omitempty"`
 	UncheckedRules []string `protobuf:"bytes,502,rep,name=unchecked_rules,json=uncheckedRules,proto3" json:"unchecked_rules,omitempty"`
 	// The steps that rules expect, also overdue ones: up to 16, the earliest first.
-	Expected      []*Expectation `protobuf:"bytes,503,rep,name=expected,proto3" json:"expected,omitempty"`
+	Expected []*Expectation `protobuf:"bytes,503,rep,name=expected,proto3" json:"expected,omitempty"`
+	// The instance was first seen in the middle of its life.
+	Adopted bool `protobuf:"varint,600,opt,name=adopted,proto3" json:"adopted,omitempty"`
+	// The last position of each source.
+	Positions     []*v1.Position `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2471,6 +2616,20 @@ func (x *Instance) GetExpected() []*Expectation {
 	return nil
 }
 
+func (x *Instance) GetAdopted() bool {
+	if x != nil {
+		return x.Adopted
+	}
+	return false
+}
+
+func (x *Instance) GetPositions() []*v1.Position {
+	if x != nil {
+		return x.Positions
+	}
+	return nil
+}
+
 // Expectation is a deadline of a rule whose step has not come.
 type Expectation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2575,6 +2734,7 @@ type Step struct {
 	Data     map[string]string `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// What rules found at this step, and the deadlines that it opened and that passed.
 	Findings      []*v1.Finding `protobuf:"bytes,501,rep,name=findings,proto3" json:"findings,omitempty"`
+	Kind          v1.StepKind   `protobuf:"varint,600,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2719,6 +2879,13 @@ func (x *Step) GetFindings() []*v1.Finding {
 		return x.Findings
 	}
 	return nil
+}
+
+func (x *Step) GetKind() v1.StepKind {
+	if x != nil {
+		return x.Kind
+	}
+	return v1.StepKind(0)
 }
 
 type GetInstanceResponse struct {
@@ -9287,7 +9454,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11min_catalog_index\x18\b \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd1\a\n" +
 	"\x11TransitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -9302,8 +9469,26 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05after\x18\xb4\x01 \x03(\tR\x05after\x129\n" +
 	"\x04data\x18\xf4\x03 \x03(\v2$.spex.v1.TransitionRequest.DataEntryR\x04data\x12<\n" +
 	"\vquiet_until\x18\xf5\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"quietUntil\x1a7\n" +
+	"quietUntil\x12\x1e\n" +
+	"\n" +
+	"from_state\x18\xd8\x04 \x01(\tR\tfromState\x124\n" +
+	"\bposition\x18\xd9\x04 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x13\n" +
+	"\x04spec\x18\xda\x04 \x01(\tR\x04spec\x12\x15\n" +
+	"\x05adopt\x18\xdb\x04 \x01(\bR\x05adopt\x12\"\n" +
+	"\fskip_unknown\x18\xdc\x04 \x01(\bR\vskipUnknown\x12\x17\n" +
+	"\x06begins\x18\xdd\x04 \x01(\bR\x06begins\x12\x1b\n" +
+	"\bsnapshot\x18\xde\x04 \x01(\bR\bsnapshot\x12\x17\n" +
+	"\x06resync\x18\xdf\x04 \x01(\bR\x06resync\x12\x17\n" +
+	"\x06forget\x18\xe0\x04 \x01(\bR\x06forget\x12\"\n" +
+	"\fspec_version\x18\xe1\x04 \x01(\x04R\vspecVersion\x129\n" +
+	"\x04meta\x18\xe2\x04 \x03(\v2$.spex.v1.TransitionRequest.MetaEntryR\x04meta\x12 \n" +
+	"\vevent_clock\x18\xe3\x04 \x01(\bR\n" +
+	"eventClock\x12+\n" +
+	"\x11min_catalog_index\x18\xe4\x04 \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
+	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x81\x03\n" +
 	"\bHeldStep\x12\x1d\n" +
@@ -9330,7 +9515,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"event_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x127\n" +
 	"\tlost_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blostTime\x121\n" +
 	"\x06reason\x18\a \x01(\x0e2\x19.spex.types.v1.LossReasonR\x06reason\x12 \n" +
-	"\vexplanation\x18\b \x01(\tR\vexplanation\"\x9f\b\n" +
+	"\vexplanation\x18\b \x01(\tR\vexplanation\"\xfd\b\n" +
 	"\fStepResponse\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -9362,7 +9547,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06origin\x18\xe8\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12\"\n" +
 	"\fbroken_rules\x18\xf4\x03 \x03(\tR\vbrokenRules\x12(\n" +
 	"\x0funchecked_rules\x18\xf5\x03 \x03(\tR\x0euncheckedRules\x123\n" +
-	"\bfindings\x18\xf6\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x1a7\n" +
+	"\bfindings\x18\xf6\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x12.\n" +
+	"\x06effect\x18\xd8\x04 \x01(\x0e2\x15.spex.types.v1.EffectR\x06effect\x12,\n" +
+	"\x04kind\x18\xd9\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
@@ -9408,7 +9595,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\x84\b\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xd7\b\n" +
 	"\bInstance\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -9439,7 +9626,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\fbroken_rules\x18\xf4\x03 \x03(\tR\vbrokenRules\x12$\n" +
 	"\roverdue_rules\x18\xf5\x03 \x03(\tR\foverdueRules\x12(\n" +
 	"\x0funchecked_rules\x18\xf6\x03 \x03(\tR\x0euncheckedRules\x121\n" +
-	"\bexpected\x18\xf7\x03 \x03(\v2\x14.spex.v1.ExpectationR\bexpected\x1a7\n" +
+	"\bexpected\x18\xf7\x03 \x03(\v2\x14.spex.v1.ExpectationR\bexpected\x12\x19\n" +
+	"\aadopted\x18\xd8\x04 \x01(\bR\aadopted\x126\n" +
+	"\tpositions\x18\xd9\x04 \x03(\v2\x17.spex.types.v1.PositionR\tpositions\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x01\n" +
@@ -9448,7 +9637,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x03key\x18\x02 \x03(\tR\x03key\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x126\n" +
 	"\bdeadline\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x18\n" +
-	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\xc6\x05\n" +
+	"\aoverdue\x18\x05 \x01(\bR\aoverdue\"\xf4\x05\n" +
 	"\x04Step\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1d\n" +
 	"\n" +
@@ -9467,7 +9656,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06origin\x18\xe8\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12\x1c\n" +
 	"\ttimed_out\x18\xe9\x01 \x01(\bR\btimedOut\x12,\n" +
 	"\x04data\x18\xf4\x03 \x03(\v2\x17.spex.v1.Step.DataEntryR\x04data\x123\n" +
-	"\bfindings\x18\xf5\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x1a7\n" +
+	"\bfindings\x18\xf5\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x12,\n" +
+	"\x04kind\x18\xd8\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x01\n" +
@@ -10145,7 +10335,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 110)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -10262,286 +10452,296 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	nil,                                  // 112: spex.v1.InitInstanceRequest.MetaEntry
 	nil,                                  // 113: spex.v1.MockInstanceRequest.MetaEntry
 	nil,                                  // 114: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 115: spex.v1.HeldStep.DataEntry
-	nil,                                  // 116: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 117: spex.v1.Instance.MetaEntry
-	nil,                                  // 118: spex.v1.Step.DataEntry
-	(*timestamppb.Timestamp)(nil),        // 119: google.protobuf.Timestamp
-	(v1.LossReason)(0),                   // 120: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 121: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 122: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 123: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 124: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 125: spex.types.v1.Finding
-	(*v1.ErrorDetail)(nil),               // 126: spex.types.v1.ErrorDetail
-	(v1.ModelMode)(0),                    // 127: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 128: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 129: spex.types.v1.Transition
-	(*v1.JointJudgement)(nil),            // 130: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 131: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 132: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 133: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 134: spex.types.v1.RuleCounts
-	(*durationpb.Duration)(nil),          // 135: google.protobuf.Duration
-	(*v1.Space)(nil),                     // 136: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 137: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 138: spex.types.v1.Notifications
+	nil,                                  // 115: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 116: spex.v1.HeldStep.DataEntry
+	nil,                                  // 117: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 118: spex.v1.Instance.MetaEntry
+	nil,                                  // 119: spex.v1.Step.DataEntry
+	(*timestamppb.Timestamp)(nil),        // 120: google.protobuf.Timestamp
+	(*v1.Position)(nil),                  // 121: spex.types.v1.Position
+	(v1.LossReason)(0),                   // 122: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 123: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 124: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 125: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 126: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 127: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 128: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 129: spex.types.v1.StepKind
+	(*v1.ErrorDetail)(nil),               // 130: spex.types.v1.ErrorDetail
+	(v1.ModelMode)(0),                    // 131: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 132: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 133: spex.types.v1.Transition
+	(*v1.JointJudgement)(nil),            // 134: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 135: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 136: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 137: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 138: spex.types.v1.RuleCounts
+	(*durationpb.Duration)(nil),          // 139: google.protobuf.Duration
+	(*v1.Space)(nil),                     // 140: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 141: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 142: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
 	112, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	119, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	120, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
 	113, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	119, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	120, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
 	114, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	119, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	119, // 6: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	119, // 7: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	119, // 8: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	115, // 9: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	119, // 10: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	119, // 11: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	119, // 12: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	120, // 13: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	121, // 14: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	122, // 15: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	123, // 16: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	116, // 17: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	29,  // 18: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
-	14,  // 19: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	124, // 20: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	125, // 21: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	13,  // 22: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
-	16,  // 23: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	126, // 24: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	18,  // 25: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	21,  // 26: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 27: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 28: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	17,  // 29: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	36,  // 30: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	23,  // 31: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	24,  // 32: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 33: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	126, // 34: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	19,  // 35: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	37,  // 36: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	25,  // 37: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 38: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	117, // 39: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	119, // 40: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	119, // 41: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	119, // 42: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	123, // 43: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	119, // 44: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	119, // 45: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	28,  // 46: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	119, // 47: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	119, // 48: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	119, // 49: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	121, // 50: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	122, // 51: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	123, // 52: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	124, // 53: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	118, // 54: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	125, // 55: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	27,  // 56: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 57: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 58: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 59: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 60: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	27,  // 61: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	29,  // 62: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 63: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 64: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 65: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 66: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 67: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	126, // 68: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	27,  // 69: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	34,  // 70: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 71: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	34,  // 72: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	127, // 73: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	128, // 74: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	129, // 75: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	129, // 76: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	129, // 77: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	129, // 78: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 79: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	119, // 80: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	50,  // 81: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	45,  // 82: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	127, // 83: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 84: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	34,  // 85: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	50,  // 86: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	129, // 87: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	54,  // 88: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	56,  // 89: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	34,  // 90: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	119, // 91: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	119, // 92: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	55,  // 93: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	55,  // 94: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	119, // 95: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	129, // 96: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	129, // 97: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 98: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	58,  // 99: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 100: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	50,  // 101: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	129, // 102: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	58,  // 103: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	50,  // 104: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	129, // 105: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	50,  // 106: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 107: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	129, // 108: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 109: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	119, // 110: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	119, // 111: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	129, // 112: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	121, // 113: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	119, // 114: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	119, // 115: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	130, // 116: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	67,  // 117: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	123, // 118: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 119: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 120: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	119, // 121: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	119, // 122: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	131, // 123: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	119, // 124: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	119, // 125: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	129, // 126: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	119, // 127: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 128: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	69,  // 129: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	69,  // 130: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	129, // 131: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 132: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	132, // 133: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	119, // 134: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	119, // 135: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	119, // 136: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	129, // 137: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 138: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 139: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 140: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	129, // 141: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 142: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	79,  // 143: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	77,  // 144: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	78,  // 145: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	66,  // 146: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 147: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	84,  // 148: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	82,  // 149: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	133, // 150: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	134, // 151: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	83,  // 152: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	119, // 153: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	125, // 154: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	119, // 155: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	135, // 156: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	136, // 157: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	137, // 158: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 159: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	138, // 160: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	87,  // 161: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	86,  // 162: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	88,  // 163: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	88,  // 164: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	135, // 165: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	92,  // 166: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	92,  // 167: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	135, // 168: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	92,  // 169: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 170: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	135, // 171: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	97,  // 172: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	97,  // 173: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	97,  // 174: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	98,  // 175: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	7,   // 176: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	135, // 177: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	111, // 178: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 179: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 180: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 181: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 182: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 183: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 184: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 185: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 186: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 187: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 188: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 189: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 190: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 191: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 192: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 193: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 194: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 195: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 196: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 197: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 198: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 199: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	68,  // 200: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	71,  // 201: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	73,  // 202: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	76,  // 203: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	85,  // 204: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	90,  // 205: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	93,  // 206: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	95,  // 207: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	99,  // 208: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	101, // 209: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	103, // 210: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	105, // 211: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	107, // 212: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	109, // 213: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 214: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 215: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 216: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 217: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 218: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 219: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 220: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 221: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 222: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 223: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 224: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 225: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 226: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 227: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 228: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 229: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 230: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 231: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 232: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 233: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	81,  // 234: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	70,  // 235: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	72,  // 236: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	75,  // 237: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	80,  // 238: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	89,  // 239: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	91,  // 240: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	94,  // 241: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	96,  // 242: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	100, // 243: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	102, // 244: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	104, // 245: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	106, // 246: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	108, // 247: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	110, // 248: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	214, // [214:249] is the sub-list for method output_type
-	179, // [179:214] is the sub-list for method input_type
-	179, // [179:179] is the sub-list for extension type_name
-	179, // [179:179] is the sub-list for extension extendee
-	0,   // [0:179] is the sub-list for field type_name
+	120, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	121, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	115, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	120, // 8: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	120, // 9: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	120, // 10: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	116, // 11: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	120, // 12: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	120, // 13: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	120, // 14: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	122, // 15: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	123, // 16: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	124, // 17: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	125, // 18: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	117, // 19: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	29,  // 20: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	14,  // 21: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
+	126, // 22: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	127, // 23: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	128, // 24: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	129, // 25: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	13,  // 26: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
+	16,  // 27: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	130, // 28: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	18,  // 29: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	21,  // 30: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 31: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 32: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 33: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	36,  // 34: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	23,  // 35: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	24,  // 36: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 37: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	130, // 38: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	19,  // 39: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	37,  // 40: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	25,  // 41: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 42: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	118, // 43: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	120, // 44: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	120, // 45: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	120, // 46: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	125, // 47: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	120, // 48: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	120, // 49: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	28,  // 50: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	121, // 51: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	120, // 52: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	120, // 53: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	120, // 54: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	123, // 55: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	124, // 56: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	125, // 57: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	126, // 58: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	119, // 59: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	127, // 60: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	129, // 61: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	27,  // 62: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 63: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 64: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 65: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 66: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	27,  // 67: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	29,  // 68: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 69: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 70: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 71: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 72: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 73: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	130, // 74: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	27,  // 75: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	34,  // 76: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 77: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	34,  // 78: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	131, // 79: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	132, // 80: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	133, // 81: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	133, // 82: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	133, // 83: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	133, // 84: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 85: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	120, // 86: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	50,  // 87: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	45,  // 88: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	131, // 89: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 90: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	34,  // 91: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	50,  // 92: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	133, // 93: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	54,  // 94: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	56,  // 95: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	34,  // 96: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	120, // 97: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	120, // 98: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	55,  // 99: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	55,  // 100: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	120, // 101: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	133, // 102: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	133, // 103: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 104: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	58,  // 105: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 106: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	50,  // 107: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	133, // 108: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	58,  // 109: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	50,  // 110: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	133, // 111: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	50,  // 112: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 113: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	133, // 114: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 115: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	120, // 116: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	120, // 117: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	133, // 118: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	123, // 119: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	120, // 120: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	120, // 121: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	134, // 122: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	67,  // 123: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	125, // 124: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 125: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 126: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	120, // 127: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	120, // 128: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	135, // 129: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	120, // 130: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	120, // 131: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	133, // 132: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	120, // 133: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 134: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	69,  // 135: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	69,  // 136: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	133, // 137: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 138: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	136, // 139: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	120, // 140: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	120, // 141: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	120, // 142: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	133, // 143: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 144: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 145: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 146: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	133, // 147: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 148: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	79,  // 149: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	77,  // 150: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	78,  // 151: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	66,  // 152: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 153: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	84,  // 154: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	82,  // 155: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	137, // 156: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	138, // 157: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	83,  // 158: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	120, // 159: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	127, // 160: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	120, // 161: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	139, // 162: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	140, // 163: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	141, // 164: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 165: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	142, // 166: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	87,  // 167: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	86,  // 168: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	88,  // 169: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	88,  // 170: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	139, // 171: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	92,  // 172: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	92,  // 173: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	139, // 174: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	92,  // 175: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 176: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	139, // 177: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	97,  // 178: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	97,  // 179: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	97,  // 180: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	98,  // 181: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	7,   // 182: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	139, // 183: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	111, // 184: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 185: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 186: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 187: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 188: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 189: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 190: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 191: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 192: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 193: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 194: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 195: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 196: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 197: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 198: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 199: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 200: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 201: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 202: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 203: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 204: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 205: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	68,  // 206: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	71,  // 207: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	73,  // 208: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	76,  // 209: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	85,  // 210: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	90,  // 211: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	93,  // 212: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	95,  // 213: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	99,  // 214: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	101, // 215: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	103, // 216: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	105, // 217: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	107, // 218: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	109, // 219: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 220: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 221: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 222: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 223: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 224: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 225: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 226: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 227: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 228: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 229: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 230: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 231: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 232: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 233: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 234: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 235: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 236: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 237: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 238: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 239: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	81,  // 240: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	70,  // 241: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	72,  // 242: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	75,  // 243: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	80,  // 244: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	89,  // 245: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	91,  // 246: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	94,  // 247: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	96,  // 248: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	100, // 249: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	102, // 250: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	104, // 251: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	106, // 252: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	108, // 253: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	110, // 254: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	220, // [220:255] is the sub-list for method output_type
+	185, // [185:220] is the sub-list for method input_type
+	185, // [185:185] is the sub-list for extension type_name
+	185, // [185:185] is the sub-list for extension extendee
+	0,   // [0:185] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -10576,7 +10776,7 @@ func file_spex_v1_spex_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   109,
+			NumMessages:   110,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -143,6 +143,68 @@ func (RestorePhase) EnumDescriptor() ([]byte, []int) {
 	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{1}
 }
 
+type Observation_Mode int32
+
+const (
+	// A step that is refused if its instance is unknown.
+	Observation_MODE_UNSPECIFIED  Observation_Mode = 0
+	Observation_MODE_SKIP_UNKNOWN Observation_Mode = 1
+	Observation_MODE_ADOPT        Observation_Mode = 2
+	Observation_MODE_BEGINS       Observation_Mode = 3
+	Observation_MODE_SNAPSHOT     Observation_Mode = 4
+	Observation_MODE_RESYNC       Observation_Mode = 5
+	Observation_MODE_FORGET       Observation_Mode = 6
+)
+
+// Enum value maps for Observation_Mode.
+var (
+	Observation_Mode_name = map[int32]string{
+		0: "MODE_UNSPECIFIED",
+		1: "MODE_SKIP_UNKNOWN",
+		2: "MODE_ADOPT",
+		3: "MODE_BEGINS",
+		4: "MODE_SNAPSHOT",
+		5: "MODE_RESYNC",
+		6: "MODE_FORGET",
+	}
+	Observation_Mode_value = map[string]int32{
+		"MODE_UNSPECIFIED":  0,
+		"MODE_SKIP_UNKNOWN": 1,
+		"MODE_ADOPT":        2,
+		"MODE_BEGINS":       3,
+		"MODE_SNAPSHOT":     4,
+		"MODE_RESYNC":       5,
+		"MODE_FORGET":       6,
+	}
+)
+
+func (x Observation_Mode) Enum() *Observation_Mode {
+	p := new(Observation_Mode)
+	*p = x
+	return p
+}
+
+func (x Observation_Mode) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Observation_Mode) Descriptor() protoreflect.EnumDescriptor {
+	return file_spex_state_v1_command_proto_enumTypes[2].Descriptor()
+}
+
+func (Observation_Mode) Type() protoreflect.EnumType {
+	return &file_spex_state_v1_command_proto_enumTypes[2]
+}
+
+func (x Observation_Mode) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Observation_Mode.Descriptor instead.
+func (Observation_Mode) EnumDescriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10, 0}
+}
+
 // Entry is the data of one Raft log entry: a batch of commands.
 type Entry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1567,7 +1629,9 @@ type Step struct {
 	// As rules.Data encodes it.
 	Data string `protobuf:"bytes,500,opt,name=data,proto3" json:"data,omitempty"`
 	// See spex.v1.TransitionRequest; unix nanoseconds, 0 means none.
-	QuietUntil    int64 `protobuf:"varint,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
+	QuietUntil int64 `protobuf:"varint,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
+	// Unset for a step with an action and nothing of feature level 8.
+	Observation   *Observation `protobuf:"bytes,600,opt,name=observation,proto3" json:"observation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1693,6 +1757,125 @@ func (x *Step) GetQuietUntil() int64 {
 	return 0
 }
 
+func (x *Step) GetObservation() *Observation {
+	if x != nil {
+		return x.Observation
+	}
+	return nil
+}
+
+// Observation has what a step says that was read from a running system; see spex.v1.TransitionRequest.
+type Observation struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Mode      Observation_Mode       `protobuf:"varint,1,opt,name=mode,proto3,enum=spex.state.v1.Observation_Mode" json:"mode,omitempty"`
+	FromState string                 `protobuf:"bytes,2,opt,name=from_state,json=fromState,proto3" json:"from_state,omitempty"`
+	Position  *v1.Position           `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
+	// The step fails unless this position was read: that of the step before it in its batch.
+	Behind *v1.Position `protobuf:"bytes,4,opt,name=behind,proto3" json:"behind,omitempty"`
+	// As in InitInstance.
+	Spec        string `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
+	SpecVersion uint64 `protobuf:"varint,6,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	Refused     string `protobuf:"bytes,7,opt,name=refused,proto3" json:"refused,omitempty"`
+	// As rules.Data encodes it.
+	Meta          string `protobuf:"bytes,8,opt,name=meta,proto3" json:"meta,omitempty"`
+	EventClock    bool   `protobuf:"varint,9,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Observation) Reset() {
+	*x = Observation{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Observation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Observation) ProtoMessage() {}
+
+func (x *Observation) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Observation.ProtoReflect.Descriptor instead.
+func (*Observation) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Observation) GetMode() Observation_Mode {
+	if x != nil {
+		return x.Mode
+	}
+	return Observation_MODE_UNSPECIFIED
+}
+
+func (x *Observation) GetFromState() string {
+	if x != nil {
+		return x.FromState
+	}
+	return ""
+}
+
+func (x *Observation) GetPosition() *v1.Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *Observation) GetBehind() *v1.Position {
+	if x != nil {
+		return x.Behind
+	}
+	return nil
+}
+
+func (x *Observation) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *Observation) GetSpecVersion() uint64 {
+	if x != nil {
+		return x.SpecVersion
+	}
+	return 0
+}
+
+func (x *Observation) GetRefused() string {
+	if x != nil {
+		return x.Refused
+	}
+	return ""
+}
+
+func (x *Observation) GetMeta() string {
+	if x != nil {
+		return x.Meta
+	}
+	return ""
+}
+
+func (x *Observation) GetEventClock() bool {
+	if x != nil {
+		return x.EventClock
+	}
+	return false
+}
+
 // EndHold ends the wait of the held steps of an identifier whose time to wait has
 // expired by the time of the entry.
 type EndHold struct {
@@ -1704,7 +1887,7 @@ type EndHold struct {
 
 func (x *EndHold) Reset() {
 	*x = EndHold{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1899,7 @@ func (x *EndHold) String() string {
 func (*EndHold) ProtoMessage() {}
 
 func (x *EndHold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1912,7 @@ func (x *EndHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHold.ProtoReflect.Descriptor instead.
 func (*EndHold) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *EndHold) GetKey() *Key {
@@ -1760,7 +1943,7 @@ type MockInstance struct {
 
 func (x *MockInstance) Reset() {
 	*x = MockInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +1955,7 @@ func (x *MockInstance) String() string {
 func (*MockInstance) ProtoMessage() {}
 
 func (x *MockInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +1968,7 @@ func (x *MockInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MockInstance.ProtoReflect.Descriptor instead.
 func (*MockInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MockInstance) GetKey() *Key {
@@ -1856,7 +2039,7 @@ type StepRef struct {
 
 func (x *StepRef) Reset() {
 	*x = StepRef{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +2051,7 @@ func (x *StepRef) String() string {
 func (*StepRef) ProtoMessage() {}
 
 func (x *StepRef) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +2064,7 @@ func (x *StepRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRef.ProtoReflect.Descriptor instead.
 func (*StepRef) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StepRef) GetKey() *Key {
@@ -1915,7 +2098,7 @@ type RecordVerdict struct {
 
 func (x *RecordVerdict) Reset() {
 	*x = RecordVerdict{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2110,7 @@ func (x *RecordVerdict) String() string {
 func (*RecordVerdict) ProtoMessage() {}
 
 func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2123,7 @@ func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
 func (*RecordVerdict) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RecordVerdict) GetStep() *StepRef {
@@ -1969,7 +2152,7 @@ type FireTimeout struct {
 
 func (x *FireTimeout) Reset() {
 	*x = FireTimeout{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1981,7 +2164,7 @@ func (x *FireTimeout) String() string {
 func (*FireTimeout) ProtoMessage() {}
 
 func (x *FireTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1994,7 +2177,7 @@ func (x *FireTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimeout.ProtoReflect.Descriptor instead.
 func (*FireTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FireTimeout) GetStep() *StepRef {
@@ -2016,7 +2199,7 @@ type PruneInstance struct {
 
 func (x *PruneInstance) Reset() {
 	*x = PruneInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2211,7 @@ func (x *PruneInstance) String() string {
 func (*PruneInstance) ProtoMessage() {}
 
 func (x *PruneInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2224,7 @@ func (x *PruneInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneInstance.ProtoReflect.Descriptor instead.
 func (*PruneInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PruneInstance) GetStep() *StepRef {
@@ -2067,7 +2250,7 @@ type DeleteInstance struct {
 
 func (x *DeleteInstance) Reset() {
 	*x = DeleteInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2262,7 @@ func (x *DeleteInstance) String() string {
 func (*DeleteInstance) ProtoMessage() {}
 
 func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2275,7 @@ func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstance.ProtoReflect.Descriptor instead.
 func (*DeleteInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteInstance) GetKey() *Key {
@@ -2142,7 +2325,7 @@ type SpecKey struct {
 
 func (x *SpecKey) Reset() {
 	*x = SpecKey{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2337,7 @@ func (x *SpecKey) String() string {
 func (*SpecKey) ProtoMessage() {}
 
 func (x *SpecKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2350,7 @@ func (x *SpecKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecKey.ProtoReflect.Descriptor instead.
 func (*SpecKey) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SpecKey) GetNamespace() string {
@@ -2205,7 +2388,7 @@ type VersionedTransition struct {
 
 func (x *VersionedTransition) Reset() {
 	*x = VersionedTransition{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2217,7 +2400,7 @@ func (x *VersionedTransition) String() string {
 func (*VersionedTransition) ProtoMessage() {}
 
 func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2230,7 +2413,7 @@ func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedTransition.ProtoReflect.Descriptor instead.
 func (*VersionedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *VersionedTransition) GetTransition() *v1.Transition {
@@ -2272,7 +2455,7 @@ type ModelContent struct {
 
 func (x *ModelContent) Reset() {
 	*x = ModelContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2284,7 +2467,7 @@ func (x *ModelContent) String() string {
 func (*ModelContent) ProtoMessage() {}
 
 func (x *ModelContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2297,7 +2480,7 @@ func (x *ModelContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelContent.ProtoReflect.Descriptor instead.
 func (*ModelContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ModelContent) GetVersion() uint64 {
@@ -2351,7 +2534,7 @@ type SpecificationContent struct {
 
 func (x *SpecificationContent) Reset() {
 	*x = SpecificationContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2363,7 +2546,7 @@ func (x *SpecificationContent) String() string {
 func (*SpecificationContent) ProtoMessage() {}
 
 func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2376,7 +2559,7 @@ func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationContent.ProtoReflect.Descriptor instead.
 func (*SpecificationContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SpecificationContent) GetSpecification() *v1.Specification {
@@ -2422,7 +2605,7 @@ type FrontierTable struct {
 
 func (x *FrontierTable) Reset() {
 	*x = FrontierTable{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2434,7 +2617,7 @@ func (x *FrontierTable) String() string {
 func (*FrontierTable) ProtoMessage() {}
 
 func (x *FrontierTable) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2447,7 +2630,7 @@ func (x *FrontierTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierTable.ProtoReflect.Descriptor instead.
 func (*FrontierTable) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FrontierTable) GetActions() []string {
@@ -2484,7 +2667,7 @@ type FrontierPlace struct {
 
 func (x *FrontierPlace) Reset() {
 	*x = FrontierPlace{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2679,7 @@ func (x *FrontierPlace) String() string {
 func (*FrontierPlace) ProtoMessage() {}
 
 func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2692,7 @@ func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierPlace.ProtoReflect.Descriptor instead.
 func (*FrontierPlace) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FrontierPlace) GetActions() []uint32 {
@@ -2543,7 +2726,7 @@ type InstallSpecification struct {
 
 func (x *InstallSpecification) Reset() {
 	*x = InstallSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2555,7 +2738,7 @@ func (x *InstallSpecification) String() string {
 func (*InstallSpecification) ProtoMessage() {}
 
 func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2568,7 +2751,7 @@ func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSpecification.ProtoReflect.Descriptor instead.
 func (*InstallSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *InstallSpecification) GetSpec() *SpecKey {
@@ -2611,7 +2794,7 @@ type ExtendModel struct {
 
 func (x *ExtendModel) Reset() {
 	*x = ExtendModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2806,7 @@ func (x *ExtendModel) String() string {
 func (*ExtendModel) ProtoMessage() {}
 
 func (x *ExtendModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2819,7 @@ func (x *ExtendModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendModel.ProtoReflect.Descriptor instead.
 func (*ExtendModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExtendModel) GetSpec() *SpecKey {
@@ -2668,7 +2851,7 @@ type SetModelMode struct {
 
 func (x *SetModelMode) Reset() {
 	*x = SetModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2680,7 +2863,7 @@ func (x *SetModelMode) String() string {
 func (*SetModelMode) ProtoMessage() {}
 
 func (x *SetModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2693,7 +2876,7 @@ func (x *SetModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModelMode.ProtoReflect.Descriptor instead.
 func (*SetModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetModelMode) GetSpec() *SpecKey {
@@ -2737,7 +2920,7 @@ type SetRetention struct {
 
 func (x *SetRetention) Reset() {
 	*x = SetRetention{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2749,7 +2932,7 @@ func (x *SetRetention) String() string {
 func (*SetRetention) ProtoMessage() {}
 
 func (x *SetRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2762,7 +2945,7 @@ func (x *SetRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetention.ProtoReflect.Descriptor instead.
 func (*SetRetention) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetRetention) GetReports() uint64 {
@@ -2798,7 +2981,7 @@ type DropSpecification struct {
 
 func (x *DropSpecification) Reset() {
 	*x = DropSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +2993,7 @@ func (x *DropSpecification) String() string {
 func (*DropSpecification) ProtoMessage() {}
 
 func (x *DropSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +3006,7 @@ func (x *DropSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSpecification.ProtoReflect.Descriptor instead.
 func (*DropSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DropSpecification) GetSpec() *SpecKey {
@@ -2843,7 +3026,7 @@ type AcknowledgeOutbox struct {
 
 func (x *AcknowledgeOutbox) Reset() {
 	*x = AcknowledgeOutbox{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +3038,7 @@ func (x *AcknowledgeOutbox) String() string {
 func (*AcknowledgeOutbox) ProtoMessage() {}
 
 func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +3051,7 @@ func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOutbox.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOutbox) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AcknowledgeOutbox) GetThrough() uint64 {
@@ -2892,7 +3075,7 @@ type OutboxItem struct {
 
 func (x *OutboxItem) Reset() {
 	*x = OutboxItem{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2904,7 +3087,7 @@ func (x *OutboxItem) String() string {
 func (*OutboxItem) ProtoMessage() {}
 
 func (x *OutboxItem) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2917,7 +3100,7 @@ func (x *OutboxItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxItem.ProtoReflect.Descriptor instead.
 func (*OutboxItem) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OutboxItem) GetId() uint64 {
@@ -2962,7 +3145,7 @@ type Deviation struct {
 
 func (x *Deviation) Reset() {
 	*x = Deviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +3157,7 @@ func (x *Deviation) String() string {
 func (*Deviation) ProtoMessage() {}
 
 func (x *Deviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +3170,7 @@ func (x *Deviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deviation.ProtoReflect.Descriptor instead.
 func (*Deviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Deviation) GetVerdict() v1.Verdict {
@@ -3053,7 +3236,7 @@ type FormCluster struct {
 
 func (x *FormCluster) Reset() {
 	*x = FormCluster{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3248,7 @@ func (x *FormCluster) String() string {
 func (*FormCluster) ProtoMessage() {}
 
 func (x *FormCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3261,7 @@ func (x *FormCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormCluster.ProtoReflect.Descriptor instead.
 func (*FormCluster) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FormCluster) GetClusterId() string {
@@ -3171,7 +3354,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3183,7 +3366,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3196,7 +3379,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Settings) GetReportRetention() uint64 {
@@ -3240,7 +3423,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3252,7 +3435,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3265,7 +3448,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ChangeSettings) GetReportRetention() uint64 {
@@ -3307,7 +3490,7 @@ type RetireSpecification struct {
 
 func (x *RetireSpecification) Reset() {
 	*x = RetireSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3502,7 @@ func (x *RetireSpecification) String() string {
 func (*RetireSpecification) ProtoMessage() {}
 
 func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3515,7 @@ func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSpecification.ProtoReflect.Descriptor instead.
 func (*RetireSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RetireSpecification) GetSpec() *SpecKey {
@@ -3354,7 +3537,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3366,7 +3549,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3379,7 +3562,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SlotRange) GetFirst() uint32 {
@@ -3417,7 +3600,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3429,7 +3612,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3442,7 +3625,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Node) GetId() string {
@@ -3499,7 +3682,7 @@ type ShardPlacement struct {
 
 func (x *ShardPlacement) Reset() {
 	*x = ShardPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3511,7 +3694,7 @@ func (x *ShardPlacement) String() string {
 func (*ShardPlacement) ProtoMessage() {}
 
 func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3524,7 +3707,7 @@ func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardPlacement.ProtoReflect.Descriptor instead.
 func (*ShardPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ShardPlacement) GetShard() uint32 {
@@ -3557,7 +3740,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3569,7 +3752,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3582,7 +3765,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RegisterNode) GetNode() *Node {
@@ -3601,7 +3784,7 @@ type MarkShardFormed struct {
 
 func (x *MarkShardFormed) Reset() {
 	*x = MarkShardFormed{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3613,7 +3796,7 @@ func (x *MarkShardFormed) String() string {
 func (*MarkShardFormed) ProtoMessage() {}
 
 func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3626,7 +3809,7 @@ func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkShardFormed.ProtoReflect.Descriptor instead.
 func (*MarkShardFormed) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *MarkShardFormed) GetShard() uint32 {
@@ -3647,7 +3830,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3659,7 +3842,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3672,7 +3855,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -3700,7 +3883,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3895,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3908,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ForgetNode) GetNode() string {
@@ -3746,7 +3929,7 @@ type PlaceReplica struct {
 
 func (x *PlaceReplica) Reset() {
 	*x = PlaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3758,7 +3941,7 @@ func (x *PlaceReplica) String() string {
 func (*PlaceReplica) ProtoMessage() {}
 
 func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3771,7 +3954,7 @@ func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplica.ProtoReflect.Descriptor instead.
 func (*PlaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PlaceReplica) GetShard() uint32 {
@@ -3800,7 +3983,7 @@ type UnplaceReplica struct {
 
 func (x *UnplaceReplica) Reset() {
 	*x = UnplaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3812,7 +3995,7 @@ func (x *UnplaceReplica) String() string {
 func (*UnplaceReplica) ProtoMessage() {}
 
 func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3825,7 +4008,7 @@ func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnplaceReplica.ProtoReflect.Descriptor instead.
 func (*UnplaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UnplaceReplica) GetShard() uint32 {
@@ -3856,7 +4039,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4051,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4064,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetPlacement) GetPaused() bool {
@@ -3917,7 +4100,7 @@ type ApplySpecification struct {
 
 func (x *ApplySpecification) Reset() {
 	*x = ApplySpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3929,7 +4112,7 @@ func (x *ApplySpecification) String() string {
 func (*ApplySpecification) ProtoMessage() {}
 
 func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3942,7 +4125,7 @@ func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecification.ProtoReflect.Descriptor instead.
 func (*ApplySpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ApplySpecification) GetNamespace() string {
@@ -3977,7 +4160,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4172,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4185,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -4027,7 +4210,7 @@ type IntroduceSpecification struct {
 
 func (x *IntroduceSpecification) Reset() {
 	*x = IntroduceSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4039,7 +4222,7 @@ func (x *IntroduceSpecification) String() string {
 func (*IntroduceSpecification) ProtoMessage() {}
 
 func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4052,7 +4235,7 @@ func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceSpecification.ProtoReflect.Descriptor instead.
 func (*IntroduceSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *IntroduceSpecification) GetNamespace() string {
@@ -4091,7 +4274,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4103,7 +4286,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4116,7 +4299,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Introduction) GetSpecification() *v1.Specification {
@@ -4157,7 +4340,7 @@ type DeleteSpecification struct {
 
 func (x *DeleteSpecification) Reset() {
 	*x = DeleteSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4169,7 +4352,7 @@ func (x *DeleteSpecification) String() string {
 func (*DeleteSpecification) ProtoMessage() {}
 
 func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4182,7 +4365,7 @@ func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecification.ProtoReflect.Descriptor instead.
 func (*DeleteSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeleteSpecification) GetNamespace() string {
@@ -4212,7 +4395,7 @@ type ImportModel struct {
 
 func (x *ImportModel) Reset() {
 	*x = ImportModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4407,7 @@ func (x *ImportModel) String() string {
 func (*ImportModel) ProtoMessage() {}
 
 func (x *ImportModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4420,7 @@ func (x *ImportModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModel.ProtoReflect.Descriptor instead.
 func (*ImportModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ImportModel) GetNamespace() string {
@@ -4281,7 +4464,7 @@ type ModelImport struct {
 
 func (x *ModelImport) Reset() {
 	*x = ModelImport{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4293,7 +4476,7 @@ func (x *ModelImport) String() string {
 func (*ModelImport) ProtoMessage() {}
 
 func (x *ModelImport) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4306,7 +4489,7 @@ func (x *ModelImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelImport.ProtoReflect.Descriptor instead.
 func (*ModelImport) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ModelImport) GetTransitions() []*v1.Transition {
@@ -4377,7 +4560,7 @@ type AcceptDeviations struct {
 
 func (x *AcceptDeviations) Reset() {
 	*x = AcceptDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4389,7 +4572,7 @@ func (x *AcceptDeviations) String() string {
 func (*AcceptDeviations) ProtoMessage() {}
 
 func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4402,7 +4585,7 @@ func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviations.ProtoReflect.Descriptor instead.
 func (*AcceptDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *AcceptDeviations) GetSpec() *SpecKey {
@@ -4461,7 +4644,7 @@ type RejectDeviations struct {
 
 func (x *RejectDeviations) Reset() {
 	*x = RejectDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4473,7 +4656,7 @@ func (x *RejectDeviations) String() string {
 func (*RejectDeviations) ProtoMessage() {}
 
 func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4486,7 +4669,7 @@ func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviations.ProtoReflect.Descriptor instead.
 func (*RejectDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RejectDeviations) GetSpec() *SpecKey {
@@ -4528,7 +4711,7 @@ type WithdrawAcceptances struct {
 
 func (x *WithdrawAcceptances) Reset() {
 	*x = WithdrawAcceptances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4540,7 +4723,7 @@ func (x *WithdrawAcceptances) String() string {
 func (*WithdrawAcceptances) ProtoMessage() {}
 
 func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4553,7 +4736,7 @@ func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawAcceptances.ProtoReflect.Descriptor instead.
 func (*WithdrawAcceptances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WithdrawAcceptances) GetSpec() *SpecKey {
@@ -4581,7 +4764,7 @@ type ChangeModelMode struct {
 
 func (x *ChangeModelMode) Reset() {
 	*x = ChangeModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4593,7 +4776,7 @@ func (x *ChangeModelMode) String() string {
 func (*ChangeModelMode) ProtoMessage() {}
 
 func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4606,7 +4789,7 @@ func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeModelMode.ProtoReflect.Descriptor instead.
 func (*ChangeModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ChangeModelMode) GetSpec() *SpecKey {
@@ -4657,7 +4840,7 @@ type FinishSeal struct {
 
 func (x *FinishSeal) Reset() {
 	*x = FinishSeal{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4669,7 +4852,7 @@ func (x *FinishSeal) String() string {
 func (*FinishSeal) ProtoMessage() {}
 
 func (x *FinishSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4682,7 +4865,7 @@ func (x *FinishSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSeal.ProtoReflect.Descriptor instead.
 func (*FinishSeal) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FinishSeal) GetSpec() *SpecKey {
@@ -4722,7 +4905,7 @@ type ReportShard struct {
 
 func (x *ReportShard) Reset() {
 	*x = ReportShard{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4734,7 +4917,7 @@ func (x *ReportShard) String() string {
 func (*ReportShard) ProtoMessage() {}
 
 func (x *ReportShard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4747,7 +4930,7 @@ func (x *ReportShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShard.ProtoReflect.Descriptor instead.
 func (*ReportShard) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReportShard) GetShard() uint32 {
@@ -4797,7 +4980,7 @@ type ModelAcknowledgement struct {
 
 func (x *ModelAcknowledgement) Reset() {
 	*x = ModelAcknowledgement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4809,7 +4992,7 @@ func (x *ModelAcknowledgement) String() string {
 func (*ModelAcknowledgement) ProtoMessage() {}
 
 func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4822,7 +5005,7 @@ func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelAcknowledgement.ProtoReflect.Descriptor instead.
 func (*ModelAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ModelAcknowledgement) GetSpec() *SpecKey {
@@ -4853,7 +5036,7 @@ type JudgeDeviation struct {
 
 func (x *JudgeDeviation) Reset() {
 	*x = JudgeDeviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4865,7 +5048,7 @@ func (x *JudgeDeviation) String() string {
 func (*JudgeDeviation) ProtoMessage() {}
 
 func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4878,7 +5061,7 @@ func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeDeviation.ProtoReflect.Descriptor instead.
 func (*JudgeDeviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JudgeDeviation) GetSpec() *SpecKey {
@@ -4921,7 +5104,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4933,7 +5116,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4946,7 +5129,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Token) GetId() string {
@@ -5008,7 +5191,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5020,7 +5203,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5033,7 +5216,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PutToken) GetToken() *Token {
@@ -5052,7 +5235,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5064,7 +5247,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5077,7 +5260,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -5103,7 +5286,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5115,7 +5298,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5128,7 +5311,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Change) GetTime() int64 {
@@ -5202,7 +5385,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5214,7 +5397,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5227,7 +5410,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Restore) GetRevision() uint64 {
@@ -5291,7 +5474,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5303,7 +5486,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5316,7 +5499,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -5346,7 +5529,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5358,7 +5541,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5371,7 +5554,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -5401,7 +5584,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5413,7 +5596,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5426,7 +5609,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -5464,7 +5647,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5476,7 +5659,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5489,7 +5672,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Note) GetName() string {
@@ -5527,7 +5710,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5539,7 +5722,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5552,7 +5735,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -5587,7 +5770,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +5782,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +5795,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -5733,7 +5916,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"eventClock\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x82\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc1\x03\n" +
 	"\x04Step\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x19\n" +
@@ -5751,7 +5934,29 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"behindHash\x12\x13\n" +
 	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x12 \n" +
 	"\vquiet_until\x18\xf5\x03 \x01(\x03R\n" +
-	"quietUntil\"/\n" +
+	"quietUntil\x12=\n" +
+	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xd9\x03\n" +
+	"\vObservation\x123\n" +
+	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +
+	"\n" +
+	"from_state\x18\x02 \x01(\tR\tfromState\x123\n" +
+	"\bposition\x18\x03 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12/\n" +
+	"\x06behind\x18\x04 \x01(\v2\x17.spex.types.v1.PositionR\x06behind\x12\x12\n" +
+	"\x04spec\x18\x05 \x01(\tR\x04spec\x12!\n" +
+	"\fspec_version\x18\x06 \x01(\x04R\vspecVersion\x12\x18\n" +
+	"\arefused\x18\a \x01(\tR\arefused\x12\x12\n" +
+	"\x04meta\x18\b \x01(\tR\x04meta\x12\x1f\n" +
+	"\vevent_clock\x18\t \x01(\bR\n" +
+	"eventClock\"\x89\x01\n" +
+	"\x04Mode\x12\x14\n" +
+	"\x10MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11MODE_SKIP_UNKNOWN\x10\x01\x12\x0e\n" +
+	"\n" +
+	"MODE_ADOPT\x10\x02\x12\x0f\n" +
+	"\vMODE_BEGINS\x10\x03\x12\x11\n" +
+	"\rMODE_SNAPSHOT\x10\x04\x12\x0f\n" +
+	"\vMODE_RESYNC\x10\x05\x12\x0f\n" +
+	"\vMODE_FORGET\x10\x06\"/\n" +
 	"\aEndHold\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\"\xc5\x02\n" +
 	"\fMockInstance\x12$\n" +
@@ -6074,220 +6279,227 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 	return file_spex_state_v1_command_proto_rawDescData
 }
 
-var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
+var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
-	(*Entry)(nil),                  // 2: spex.state.v1.Entry
-	(*Command)(nil),                // 3: spex.state.v1.Command
-	(*MigrateInstances)(nil),       // 4: spex.state.v1.MigrateInstances
-	(*MigratedInstance)(nil),       // 5: spex.state.v1.MigratedInstance
-	(*Lead)(nil),                   // 6: spex.state.v1.Lead
-	(*StageChunk)(nil),             // 7: spex.state.v1.StageChunk
-	(*Payload)(nil),                // 8: spex.state.v1.Payload
-	(*Key)(nil),                    // 9: spex.state.v1.Key
-	(*InitInstance)(nil),           // 10: spex.state.v1.InitInstance
-	(*Step)(nil),                   // 11: spex.state.v1.Step
-	(*EndHold)(nil),                // 12: spex.state.v1.EndHold
-	(*MockInstance)(nil),           // 13: spex.state.v1.MockInstance
-	(*StepRef)(nil),                // 14: spex.state.v1.StepRef
-	(*RecordVerdict)(nil),          // 15: spex.state.v1.RecordVerdict
-	(*FireTimeout)(nil),            // 16: spex.state.v1.FireTimeout
-	(*PruneInstance)(nil),          // 17: spex.state.v1.PruneInstance
-	(*DeleteInstance)(nil),         // 18: spex.state.v1.DeleteInstance
-	(*SpecKey)(nil),                // 19: spex.state.v1.SpecKey
-	(*VersionedTransition)(nil),    // 20: spex.state.v1.VersionedTransition
-	(*ModelContent)(nil),           // 21: spex.state.v1.ModelContent
-	(*SpecificationContent)(nil),   // 22: spex.state.v1.SpecificationContent
-	(*FrontierTable)(nil),          // 23: spex.state.v1.FrontierTable
-	(*FrontierPlace)(nil),          // 24: spex.state.v1.FrontierPlace
-	(*InstallSpecification)(nil),   // 25: spex.state.v1.InstallSpecification
-	(*ExtendModel)(nil),            // 26: spex.state.v1.ExtendModel
-	(*SetModelMode)(nil),           // 27: spex.state.v1.SetModelMode
-	(*SetRetention)(nil),           // 28: spex.state.v1.SetRetention
-	(*DropSpecification)(nil),      // 29: spex.state.v1.DropSpecification
-	(*AcknowledgeOutbox)(nil),      // 30: spex.state.v1.AcknowledgeOutbox
-	(*OutboxItem)(nil),             // 31: spex.state.v1.OutboxItem
-	(*Deviation)(nil),              // 32: spex.state.v1.Deviation
-	(*FormCluster)(nil),            // 33: spex.state.v1.FormCluster
-	(*Settings)(nil),               // 34: spex.state.v1.Settings
-	(*ChangeSettings)(nil),         // 35: spex.state.v1.ChangeSettings
-	(*RetireSpecification)(nil),    // 36: spex.state.v1.RetireSpecification
-	(*SlotRange)(nil),              // 37: spex.state.v1.SlotRange
-	(*Node)(nil),                   // 38: spex.state.v1.Node
-	(*ShardPlacement)(nil),         // 39: spex.state.v1.ShardPlacement
-	(*RegisterNode)(nil),           // 40: spex.state.v1.RegisterNode
-	(*MarkShardFormed)(nil),        // 41: spex.state.v1.MarkShardFormed
-	(*SetNodeState)(nil),           // 42: spex.state.v1.SetNodeState
-	(*ForgetNode)(nil),             // 43: spex.state.v1.ForgetNode
-	(*PlaceReplica)(nil),           // 44: spex.state.v1.PlaceReplica
-	(*UnplaceReplica)(nil),         // 45: spex.state.v1.UnplaceReplica
-	(*SetPlacement)(nil),           // 46: spex.state.v1.SetPlacement
-	(*ApplySpecification)(nil),     // 47: spex.state.v1.ApplySpecification
-	(*RaiseFeatureLevel)(nil),      // 48: spex.state.v1.RaiseFeatureLevel
-	(*IntroduceSpecification)(nil), // 49: spex.state.v1.IntroduceSpecification
-	(*Introduction)(nil),           // 50: spex.state.v1.Introduction
-	(*DeleteSpecification)(nil),    // 51: spex.state.v1.DeleteSpecification
-	(*ImportModel)(nil),            // 52: spex.state.v1.ImportModel
-	(*ModelImport)(nil),            // 53: spex.state.v1.ModelImport
-	(*AcceptDeviations)(nil),       // 54: spex.state.v1.AcceptDeviations
-	(*RejectDeviations)(nil),       // 55: spex.state.v1.RejectDeviations
-	(*WithdrawAcceptances)(nil),    // 56: spex.state.v1.WithdrawAcceptances
-	(*ChangeModelMode)(nil),        // 57: spex.state.v1.ChangeModelMode
-	(*FinishSeal)(nil),             // 58: spex.state.v1.FinishSeal
-	(*ReportShard)(nil),            // 59: spex.state.v1.ReportShard
-	(*ModelAcknowledgement)(nil),   // 60: spex.state.v1.ModelAcknowledgement
-	(*JudgeDeviation)(nil),         // 61: spex.state.v1.JudgeDeviation
-	(*Token)(nil),                  // 62: spex.state.v1.Token
-	(*PutToken)(nil),               // 63: spex.state.v1.PutToken
-	(*RevokeToken)(nil),            // 64: spex.state.v1.RevokeToken
-	(*Change)(nil),                 // 65: spex.state.v1.Change
-	(*Restore)(nil),                // 66: spex.state.v1.Restore
-	(*EndRestore)(nil),             // 67: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 68: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 69: spex.state.v1.Backup
-	(*Note)(nil),                   // 70: spex.state.v1.Note
-	(*Erasure)(nil),                // 71: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 72: spex.state.v1.ErasedInstance
-	nil,                            // 73: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 74: spex.state.v1.MockInstance.MetaEntry
-	(*v1.Judgement)(nil),           // 75: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 76: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 77: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 78: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 79: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 80: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 81: spex.types.v1.Grant
+	(Observation_Mode)(0),          // 2: spex.state.v1.Observation.Mode
+	(*Entry)(nil),                  // 3: spex.state.v1.Entry
+	(*Command)(nil),                // 4: spex.state.v1.Command
+	(*MigrateInstances)(nil),       // 5: spex.state.v1.MigrateInstances
+	(*MigratedInstance)(nil),       // 6: spex.state.v1.MigratedInstance
+	(*Lead)(nil),                   // 7: spex.state.v1.Lead
+	(*StageChunk)(nil),             // 8: spex.state.v1.StageChunk
+	(*Payload)(nil),                // 9: spex.state.v1.Payload
+	(*Key)(nil),                    // 10: spex.state.v1.Key
+	(*InitInstance)(nil),           // 11: spex.state.v1.InitInstance
+	(*Step)(nil),                   // 12: spex.state.v1.Step
+	(*Observation)(nil),            // 13: spex.state.v1.Observation
+	(*EndHold)(nil),                // 14: spex.state.v1.EndHold
+	(*MockInstance)(nil),           // 15: spex.state.v1.MockInstance
+	(*StepRef)(nil),                // 16: spex.state.v1.StepRef
+	(*RecordVerdict)(nil),          // 17: spex.state.v1.RecordVerdict
+	(*FireTimeout)(nil),            // 18: spex.state.v1.FireTimeout
+	(*PruneInstance)(nil),          // 19: spex.state.v1.PruneInstance
+	(*DeleteInstance)(nil),         // 20: spex.state.v1.DeleteInstance
+	(*SpecKey)(nil),                // 21: spex.state.v1.SpecKey
+	(*VersionedTransition)(nil),    // 22: spex.state.v1.VersionedTransition
+	(*ModelContent)(nil),           // 23: spex.state.v1.ModelContent
+	(*SpecificationContent)(nil),   // 24: spex.state.v1.SpecificationContent
+	(*FrontierTable)(nil),          // 25: spex.state.v1.FrontierTable
+	(*FrontierPlace)(nil),          // 26: spex.state.v1.FrontierPlace
+	(*InstallSpecification)(nil),   // 27: spex.state.v1.InstallSpecification
+	(*ExtendModel)(nil),            // 28: spex.state.v1.ExtendModel
+	(*SetModelMode)(nil),           // 29: spex.state.v1.SetModelMode
+	(*SetRetention)(nil),           // 30: spex.state.v1.SetRetention
+	(*DropSpecification)(nil),      // 31: spex.state.v1.DropSpecification
+	(*AcknowledgeOutbox)(nil),      // 32: spex.state.v1.AcknowledgeOutbox
+	(*OutboxItem)(nil),             // 33: spex.state.v1.OutboxItem
+	(*Deviation)(nil),              // 34: spex.state.v1.Deviation
+	(*FormCluster)(nil),            // 35: spex.state.v1.FormCluster
+	(*Settings)(nil),               // 36: spex.state.v1.Settings
+	(*ChangeSettings)(nil),         // 37: spex.state.v1.ChangeSettings
+	(*RetireSpecification)(nil),    // 38: spex.state.v1.RetireSpecification
+	(*SlotRange)(nil),              // 39: spex.state.v1.SlotRange
+	(*Node)(nil),                   // 40: spex.state.v1.Node
+	(*ShardPlacement)(nil),         // 41: spex.state.v1.ShardPlacement
+	(*RegisterNode)(nil),           // 42: spex.state.v1.RegisterNode
+	(*MarkShardFormed)(nil),        // 43: spex.state.v1.MarkShardFormed
+	(*SetNodeState)(nil),           // 44: spex.state.v1.SetNodeState
+	(*ForgetNode)(nil),             // 45: spex.state.v1.ForgetNode
+	(*PlaceReplica)(nil),           // 46: spex.state.v1.PlaceReplica
+	(*UnplaceReplica)(nil),         // 47: spex.state.v1.UnplaceReplica
+	(*SetPlacement)(nil),           // 48: spex.state.v1.SetPlacement
+	(*ApplySpecification)(nil),     // 49: spex.state.v1.ApplySpecification
+	(*RaiseFeatureLevel)(nil),      // 50: spex.state.v1.RaiseFeatureLevel
+	(*IntroduceSpecification)(nil), // 51: spex.state.v1.IntroduceSpecification
+	(*Introduction)(nil),           // 52: spex.state.v1.Introduction
+	(*DeleteSpecification)(nil),    // 53: spex.state.v1.DeleteSpecification
+	(*ImportModel)(nil),            // 54: spex.state.v1.ImportModel
+	(*ModelImport)(nil),            // 55: spex.state.v1.ModelImport
+	(*AcceptDeviations)(nil),       // 56: spex.state.v1.AcceptDeviations
+	(*RejectDeviations)(nil),       // 57: spex.state.v1.RejectDeviations
+	(*WithdrawAcceptances)(nil),    // 58: spex.state.v1.WithdrawAcceptances
+	(*ChangeModelMode)(nil),        // 59: spex.state.v1.ChangeModelMode
+	(*FinishSeal)(nil),             // 60: spex.state.v1.FinishSeal
+	(*ReportShard)(nil),            // 61: spex.state.v1.ReportShard
+	(*ModelAcknowledgement)(nil),   // 62: spex.state.v1.ModelAcknowledgement
+	(*JudgeDeviation)(nil),         // 63: spex.state.v1.JudgeDeviation
+	(*Token)(nil),                  // 64: spex.state.v1.Token
+	(*PutToken)(nil),               // 65: spex.state.v1.PutToken
+	(*RevokeToken)(nil),            // 66: spex.state.v1.RevokeToken
+	(*Change)(nil),                 // 67: spex.state.v1.Change
+	(*Restore)(nil),                // 68: spex.state.v1.Restore
+	(*EndRestore)(nil),             // 69: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 70: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 71: spex.state.v1.Backup
+	(*Note)(nil),                   // 72: spex.state.v1.Note
+	(*Erasure)(nil),                // 73: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 74: spex.state.v1.ErasedInstance
+	nil,                            // 75: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 76: spex.state.v1.MockInstance.MetaEntry
+	(*v1.Position)(nil),            // 77: spex.types.v1.Position
+	(*v1.Judgement)(nil),           // 78: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 79: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 80: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 81: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 82: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 83: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 84: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
-	3,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
-	6,   // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
-	7,   // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	68,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	71,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
-	10,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
-	11,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	15,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	18,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	25,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	26,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	27,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	30,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	13,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	16,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	17,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	28,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	29,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	12,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	66,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
-	4,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	33,  // 21: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	40,  // 22: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	41,  // 23: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	47,  // 24: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	51,  // 25: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	52,  // 26: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	57,  // 27: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	59,  // 28: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	61,  // 29: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	54,  // 30: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	55,  // 31: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	56,  // 32: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	35,  // 33: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	36,  // 34: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	42,  // 35: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	43,  // 36: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	44,  // 37: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	45,  // 38: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	46,  // 39: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	48,  // 40: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	49,  // 41: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	58,  // 42: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	63,  // 43: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	64,  // 44: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	66,  // 45: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	67,  // 46: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	69,  // 47: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	70,  // 48: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	19,  // 49: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
-	19,  // 50: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
-	5,   // 51: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
-	9,   // 52: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	73,  // 53: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	9,   // 54: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	9,   // 55: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	9,   // 56: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	74,  // 57: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	9,   // 58: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	14,  // 59: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	75,  // 60: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	14,  // 61: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	14,  // 62: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	9,   // 63: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	76,  // 64: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	20,  // 65: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	76,  // 66: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	77,  // 67: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	21,  // 68: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	23,  // 69: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	24,  // 70: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	19,  // 71: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	8,   // 72: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	78,  // 73: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	19,  // 74: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	8,   // 75: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	19,  // 76: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	78,  // 77: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	19,  // 78: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 79: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 80: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	32,  // 81: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	79,  // 82: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	14,  // 83: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	38,  // 84: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	39,  // 85: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	37,  // 86: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	34,  // 87: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	19,  // 88: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	38,  // 89: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 90: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	8,   // 91: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	8,   // 92: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	77,  // 93: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	76,  // 94: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	76,  // 95: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	8,   // 96: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	76,  // 97: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	76,  // 98: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	76,  // 99: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	19,  // 100: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 101: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	19,  // 102: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 103: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	19,  // 104: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 105: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	78,  // 106: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	19,  // 107: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	8,   // 108: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	31,  // 109: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	60,  // 110: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	19,  // 111: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	19,  // 112: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 113: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 114: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	80,  // 115: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	81,  // 116: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	62,  // 117: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 118: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	34,  // 119: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	8,   // 120: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	72,  // 121: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	122, // [122:122] is the sub-list for method output_type
-	122, // [122:122] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
+	7,   // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
+	8,   // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
+	70,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	73,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	11,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
+	12,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
+	17,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	20,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	27,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	28,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	29,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	32,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	15,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	18,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	19,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	30,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	31,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	14,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	68,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	5,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
+	35,  // 21: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	42,  // 22: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	43,  // 23: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	49,  // 24: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	53,  // 25: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	54,  // 26: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	59,  // 27: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	61,  // 28: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	63,  // 29: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	56,  // 30: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	57,  // 31: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	58,  // 32: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	37,  // 33: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	38,  // 34: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	44,  // 35: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	45,  // 36: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	46,  // 37: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	47,  // 38: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	48,  // 39: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	50,  // 40: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	51,  // 41: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	60,  // 42: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	65,  // 43: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	66,  // 44: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	68,  // 45: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	69,  // 46: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	71,  // 47: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	72,  // 48: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	21,  // 49: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	21,  // 50: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	6,   // 51: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	10,  // 52: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	75,  // 53: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	10,  // 54: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	13,  // 55: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
+	2,   // 56: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	77,  // 57: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	77,  // 58: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	10,  // 59: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	10,  // 60: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	76,  // 61: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	10,  // 62: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	16,  // 63: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	78,  // 64: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	16,  // 65: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	16,  // 66: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	10,  // 67: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	79,  // 68: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	22,  // 69: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	79,  // 70: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	80,  // 71: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	23,  // 72: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	25,  // 73: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	26,  // 74: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	21,  // 75: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	9,   // 76: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	81,  // 77: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	21,  // 78: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	9,   // 79: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	21,  // 80: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	81,  // 81: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	21,  // 82: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 83: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	79,  // 84: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	34,  // 85: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	82,  // 86: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	16,  // 87: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	40,  // 88: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	41,  // 89: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	39,  // 90: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	36,  // 91: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	21,  // 92: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	40,  // 93: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 94: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	9,   // 95: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	9,   // 96: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	80,  // 97: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	79,  // 98: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	79,  // 99: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	9,   // 100: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	79,  // 101: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	79,  // 102: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	79,  // 103: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	21,  // 104: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	79,  // 105: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	21,  // 106: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	79,  // 107: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	21,  // 108: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 109: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	81,  // 110: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	21,  // 111: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	9,   // 112: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	33,  // 113: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	62,  // 114: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	21,  // 115: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	21,  // 116: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 117: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	79,  // 118: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	83,  // 119: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	84,  // 120: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	64,  // 121: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 122: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	36,  // 123: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	9,   // 124: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	74,  // 125: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	126, // [126:126] is the sub-list for method output_type
+	126, // [126:126] is the sub-list for method input_type
+	126, // [126:126] is the sub-list for extension type_name
+	126, // [126:126] is the sub-list for extension extendee
+	0,   // [0:126] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -6350,15 +6562,15 @@ func file_spex_state_v1_command_proto_init() {
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[33].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[44].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[34].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[45].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   73,
+			NumEnums:      3,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

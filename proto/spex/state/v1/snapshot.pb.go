@@ -109,6 +109,7 @@ type Record struct {
 	//	*Record_Note
 	//	*Record_Erasure
 	//	*Record_ErasedRequests
+	//	*Record_Source
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -385,6 +386,15 @@ func (x *Record) GetErasedRequests() *ErasedRequests {
 	return nil
 }
 
+func (x *Record) GetSource() *SourceRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_Source); ok {
+			return x.Source
+		}
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -493,6 +503,10 @@ type Record_ErasedRequests struct {
 	ErasedRequests *ErasedRequests `protobuf:"bytes,401,opt,name=erased_requests,json=erasedRequests,proto3,oneof"`
 }
 
+type Record_Source struct {
+	Source *SourceRecord `protobuf:"bytes,600,opt,name=source,proto3,oneof"`
+}
+
 func (*Record_ShardHeader) isRecord_Kind() {}
 
 func (*Record_CatalogHeader) isRecord_Kind() {}
@@ -544,6 +558,8 @@ func (*Record_Note) isRecord_Kind() {}
 func (*Record_Erasure) isRecord_Kind() {}
 
 func (*Record_ErasedRequests) isRecord_Kind() {}
+
+func (*Record_Source) isRecord_Kind() {}
 
 type ShardHeader struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -1670,6 +1686,8 @@ type InstanceRecord struct {
 	Rules       *RuleState        `protobuf:"bytes,500,opt,name=rules,proto3" json:"rules,omitempty"`
 	// The oldest first.
 	Earlier       []*EarlierVersion `protobuf:"bytes,520,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	Adopted       bool              `protobuf:"varint,600,opt,name=adopted,proto3" json:"adopted,omitempty"`
+	Positions     []*PositionRecord `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1886,6 +1904,144 @@ func (x *InstanceRecord) GetEarlier() []*EarlierVersion {
 	return nil
 }
 
+func (x *InstanceRecord) GetAdopted() bool {
+	if x != nil {
+		return x.Adopted
+	}
+	return false
+}
+
+func (x *InstanceRecord) GetPositions() []*PositionRecord {
+	if x != nil {
+		return x.Positions
+	}
+	return nil
+}
+
+// PositionRecord is the last position of a source, and when it was read, in unix nanoseconds.
+type PositionRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Position      *v1.Position           `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
+	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PositionRecord) Reset() {
+	*x = PositionRecord{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PositionRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PositionRecord) ProtoMessage() {}
+
+func (x *PositionRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PositionRecord.ProtoReflect.Descriptor instead.
+func (*PositionRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *PositionRecord) GetPosition() *v1.Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *PositionRecord) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+// SourceRecord stands for the global positions of a source that no identifier keeps any longer.
+type SourceRecord struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Source    string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	// The highest of them. Unset if there is only erased.
+	Passed *PositionRecord `protobuf:"bytes,3,opt,name=passed,proto3" json:"passed,omitempty"`
+	// The highest position of an erased instance. It counts once it is older than the request window.
+	Erased        *PositionRecord `protobuf:"bytes,4,opt,name=erased,proto3" json:"erased,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceRecord) Reset() {
+	*x = SourceRecord{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceRecord) ProtoMessage() {}
+
+func (x *SourceRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
+func (*SourceRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *SourceRecord) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SourceRecord) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *SourceRecord) GetPassed() *PositionRecord {
+	if x != nil {
+		return x.Passed
+	}
+	return nil
+}
+
+func (x *SourceRecord) GetErased() *PositionRecord {
+	if x != nil {
+		return x.Erased
+	}
+	return nil
+}
+
 // EarlierVersion is a version from which an instance was migrated.
 type EarlierVersion struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1902,7 +2058,7 @@ type EarlierVersion struct {
 
 func (x *EarlierVersion) Reset() {
 	*x = EarlierVersion{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2070,7 @@ func (x *EarlierVersion) String() string {
 func (*EarlierVersion) ProtoMessage() {}
 
 func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2083,7 @@ func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierVersion.ProtoReflect.Descriptor instead.
 func (*EarlierVersion) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EarlierVersion) GetVersion() uint64 {
@@ -1987,7 +2143,7 @@ type RuleState struct {
 
 func (x *RuleState) Reset() {
 	*x = RuleState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2155,7 @@ func (x *RuleState) String() string {
 func (*RuleState) ProtoMessage() {}
 
 func (x *RuleState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2168,7 @@ func (x *RuleState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleState.ProtoReflect.Descriptor instead.
 func (*RuleState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RuleState) GetTotals() []byte {
@@ -2096,7 +2252,7 @@ type RuleDeadline struct {
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +2264,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +2277,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -2211,7 +2367,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2223,7 +2379,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2236,7 +2392,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -2302,7 +2458,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2470,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2483,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -2406,13 +2562,14 @@ type StepRecord struct {
 	// As rules.Data encodes it.
 	Data          string        `protobuf:"bytes,500,opt,name=data,proto3" json:"data,omitempty"`
 	Findings      []*v1.Finding `protobuf:"bytes,501,rep,name=findings,proto3" json:"findings,omitempty"`
+	Kind          v1.StepKind   `protobuf:"varint,600,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2581,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2594,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -2503,6 +2660,13 @@ func (x *StepRecord) GetFindings() []*v1.Finding {
 	return nil
 }
 
+func (x *StepRecord) GetKind() v1.StepKind {
+	if x != nil {
+		return x.Kind
+	}
+	return v1.StepKind(0)
+}
+
 type HistoryRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Steps         []*StepRecord          `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
@@ -2512,7 +2676,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2524,7 +2688,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2537,7 +2701,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -2559,14 +2723,15 @@ type SeenRecord struct {
 	Verdict     v1.Verdict             `protobuf:"varint,8,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
 	Index       uint64                 `protobuf:"varint,9,opt,name=index,proto3" json:"index,omitempty"`
 	// The step broke a rule.
-	Broken        bool `protobuf:"varint,500,opt,name=broken,proto3" json:"broken,omitempty"`
+	Broken        bool      `protobuf:"varint,500,opt,name=broken,proto3" json:"broken,omitempty"`
+	Effect        v1.Effect `protobuf:"varint,600,opt,name=effect,proto3,enum=spex.types.v1.Effect" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2743,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2756,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -2664,6 +2829,13 @@ func (x *SeenRecord) GetBroken() bool {
 	return false
 }
 
+func (x *SeenRecord) GetEffect() v1.Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return v1.Effect(0)
+}
+
 type WindowRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Entries       []*SeenRecord          `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
@@ -2673,7 +2845,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2685,7 +2857,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2698,7 +2870,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -2729,7 +2901,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2913,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2926,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -2831,7 +3003,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +3015,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +3028,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -2885,7 +3057,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2897,7 +3069,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2910,7 +3082,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -2973,7 +3145,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3157,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3170,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -3158,7 +3330,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3170,7 +3342,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3183,7 +3355,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -3252,7 +3424,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3264,7 +3436,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3277,7 +3449,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -3395,7 +3567,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3579,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3592,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -3498,7 +3670,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3682,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3695,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -3621,7 +3793,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3633,7 +3805,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3646,7 +3818,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -3675,7 +3847,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3687,7 +3859,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3700,7 +3872,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -3729,7 +3901,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3913,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3926,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -3783,7 +3955,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +3967,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +3980,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -3829,7 +4001,7 @@ var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\xf5\v\n" +
+	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\xad\f\n" +
 	"\x06Record\x12?\n" +
 	"\fshard_header\x18\x01 \x01(\v2\x1a.spex.state.v1.ShardHeaderH\x00R\vshardHeader\x12E\n" +
 	"\x0ecatalog_header\x18\x02 \x01(\v2\x1c.spex.state.v1.CatalogHeaderH\x00R\rcatalogHeader\x122\n" +
@@ -3859,7 +4031,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06change\x18\xc9\x01 \x01(\v2\x15.spex.state.v1.ChangeH\x00R\x06change\x12*\n" +
 	"\x04note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\x04note\x12:\n" +
 	"\aerasure\x18\x90\x03 \x01(\v2\x1d.spex.state.v1.PendingErasureH\x00R\aerasure\x12I\n" +
-	"\x0ferased_requests\x18\x91\x03 \x01(\v2\x1d.spex.state.v1.ErasedRequestsH\x00R\x0eerasedRequestsB\x06\n" +
+	"\x0ferased_requests\x18\x91\x03 \x01(\v2\x1d.spex.state.v1.ErasedRequestsH\x00R\x0eerasedRequests\x126\n" +
+	"\x06source\x18\xd8\x04 \x01(\v2\x1b.spex.state.v1.SourceRecordH\x00R\x06sourceB\x06\n" +
 	"\x04kind\"\xc5\x05\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
@@ -3983,7 +4156,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"incomplete\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xd4\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xad\b\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -4015,7 +4188,17 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x122\n" +
 	"\x04lost\x18\xe7\x01 \x03(\v2\x1d.spex.state.v1.LostStepRecordR\x04lost\x12/\n" +
 	"\x05rules\x18\xf4\x03 \x01(\v2\x18.spex.state.v1.RuleStateR\x05rules\x128\n" +
-	"\aearlier\x18\x88\x04 \x03(\v2\x1d.spex.state.v1.EarlierVersionR\aearlier\"\x87\x02\n" +
+	"\aearlier\x18\x88\x04 \x03(\v2\x1d.spex.state.v1.EarlierVersionR\aearlier\x12\x19\n" +
+	"\aadopted\x18\xd8\x04 \x01(\bR\aadopted\x12<\n" +
+	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\"Y\n" +
+	"\x0ePositionRecord\x123\n" +
+	"\bposition\x18\x01 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\"\xb2\x01\n" +
+	"\fSourceRecord\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\x125\n" +
+	"\x06passed\x18\x03 \x01(\v2\x1d.spex.state.v1.PositionRecordR\x06passed\x125\n" +
+	"\x06erased\x18\x04 \x01(\v2\x1d.spex.state.v1.PositionRecordR\x06erased\"\x87\x02\n" +
 	"\x0eEarlierVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x19\n" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +
@@ -4068,7 +4251,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\flast_actions\x18\x06 \x03(\tR\vlastActions\x12\x18\n" +
 	"\aactions\x18\a \x01(\x04R\aactions\x12\x1a\n" +
 	"\banywhere\x18\b \x01(\bR\banywhere\x12&\n" +
-	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xfc\x02\n" +
+	"\x0ewhile_learning\x18\x8c\x01 \x01(\bR\rwhileLearning\"\xaa\x03\n" +
 	"\n" +
 	"StepRecord\x129\n" +
 	"\n" +
@@ -4082,9 +4265,10 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06origin\x18\xe6\x01 \x01(\v2\x15.spex.types.v1.OriginR\x06origin\x12\x1c\n" +
 	"\ttimed_out\x18\xe7\x01 \x01(\bR\btimedOut\x12\x13\n" +
 	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x123\n" +
-	"\bfindings\x18\xf5\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\"@\n" +
+	"\bfindings\x18\xf5\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x12,\n" +
+	"\x04kind\x18\xd8\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\"@\n" +
 	"\rHistoryRecord\x12/\n" +
-	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\x97\x02\n" +
+	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\xc7\x02\n" +
 	"\n" +
 	"SeenRecord\x12\x1d\n" +
 	"\n" +
@@ -4098,7 +4282,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"from_state\x18\a \x01(\tR\tfromState\x120\n" +
 	"\averdict\x18\b \x01(\x0e2\x16.spex.types.v1.VerdictR\averdict\x12\x14\n" +
 	"\x05index\x18\t \x01(\x04R\x05index\x12\x17\n" +
-	"\x06broken\x18\xf4\x03 \x01(\bR\x06broken\"C\n" +
+	"\x06broken\x18\xf4\x03 \x01(\bR\x06broken\x12.\n" +
+	"\x06effect\x18\xd8\x04 \x01(\x0e2\x15.spex.types.v1.EffectR\x06effect\"C\n" +
 	"\fWindowRecord\x123\n" +
 	"\aentries\x18\x01 \x03(\v2\x19.spex.state.v1.SeenRecordR\aentries\"\x9a\x03\n" +
 	"\x0eAwaitingRecord\x12*\n" +
@@ -4225,7 +4410,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -4240,166 +4425,178 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*Tally)(nil),               // 10: spex.state.v1.Tally
 	(*MetaEntry)(nil),           // 11: spex.state.v1.MetaEntry
 	(*InstanceRecord)(nil),      // 12: spex.state.v1.InstanceRecord
-	(*EarlierVersion)(nil),      // 13: spex.state.v1.EarlierVersion
-	(*RuleState)(nil),           // 14: spex.state.v1.RuleState
-	(*RuleDeadline)(nil),        // 15: spex.state.v1.RuleDeadline
-	(*LostStepRecord)(nil),      // 16: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 17: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 18: spex.state.v1.StepRecord
-	(*HistoryRecord)(nil),       // 19: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 20: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 21: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 22: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 23: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 24: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 25: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 26: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 27: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 28: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 29: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 30: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 31: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 32: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 33: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 34: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 35: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 36: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 37: spex.state.v1.Token
-	(*Change)(nil),              // 38: spex.state.v1.Change
-	(*Note)(nil),                // 39: spex.state.v1.Note
-	(*Restore)(nil),             // 40: spex.state.v1.Restore
-	(*SlotRange)(nil),           // 41: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 42: spex.state.v1.Settings
-	(*Backup)(nil),              // 43: spex.state.v1.Backup
-	(*SpecKey)(nil),             // 44: spex.state.v1.SpecKey
-	(*v1.Specification)(nil),    // 45: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 46: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 47: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 48: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 49: spex.state.v1.VersionedTransition
-	(*v1.Transition)(nil),       // 50: spex.types.v1.Transition
-	(v1.Verdict)(0),             // 51: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 52: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 53: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 54: spex.types.v1.Consequences
-	(*Key)(nil),                 // 55: spex.state.v1.Key
-	(*v1.ErrorPolicy)(nil),      // 56: spex.types.v1.ErrorPolicy
-	(v1.LossReason)(0),          // 57: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 58: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 59: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 60: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 61: spex.types.v1.Finding
-	(*Step)(nil),                // 62: spex.state.v1.Step
-	(v1.ReportKind)(0),          // 63: spex.types.v1.ReportKind
-	(v1.ModelEventKind)(0),      // 64: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 65: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 66: spex.state.v1.Erasure
+	(*PositionRecord)(nil),      // 13: spex.state.v1.PositionRecord
+	(*SourceRecord)(nil),        // 14: spex.state.v1.SourceRecord
+	(*EarlierVersion)(nil),      // 15: spex.state.v1.EarlierVersion
+	(*RuleState)(nil),           // 16: spex.state.v1.RuleState
+	(*RuleDeadline)(nil),        // 17: spex.state.v1.RuleDeadline
+	(*LostStepRecord)(nil),      // 18: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 19: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 20: spex.state.v1.StepRecord
+	(*HistoryRecord)(nil),       // 21: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 22: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 23: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 24: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 25: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 26: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 27: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 28: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 29: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 30: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 31: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 32: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 33: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 34: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 35: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 36: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 37: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 38: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 39: spex.state.v1.Token
+	(*Change)(nil),              // 40: spex.state.v1.Change
+	(*Note)(nil),                // 41: spex.state.v1.Note
+	(*Restore)(nil),             // 42: spex.state.v1.Restore
+	(*SlotRange)(nil),           // 43: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 44: spex.state.v1.Settings
+	(*Backup)(nil),              // 45: spex.state.v1.Backup
+	(*SpecKey)(nil),             // 46: spex.state.v1.SpecKey
+	(*v1.Specification)(nil),    // 47: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 48: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 49: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 50: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 51: spex.state.v1.VersionedTransition
+	(*v1.Transition)(nil),       // 52: spex.types.v1.Transition
+	(v1.Verdict)(0),             // 53: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 54: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 55: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 56: spex.types.v1.Consequences
+	(*Key)(nil),                 // 57: spex.state.v1.Key
+	(*v1.Position)(nil),         // 58: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 59: spex.types.v1.ErrorPolicy
+	(v1.LossReason)(0),          // 60: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 61: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 62: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 63: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 64: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 65: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 66: spex.types.v1.Effect
+	(*Step)(nil),                // 67: spex.state.v1.Step
+	(v1.ReportKind)(0),          // 68: spex.types.v1.ReportKind
+	(v1.ModelEventKind)(0),      // 69: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 70: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 71: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
-	2,  // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
-	3,  // 1: spex.state.v1.Record.catalog_header:type_name -> spex.state.v1.CatalogHeader
-	4,  // 2: spex.state.v1.Record.stage:type_name -> spex.state.v1.StageRecord
-	5,  // 3: spex.state.v1.Record.spec:type_name -> spex.state.v1.SpecRecord
-	7,  // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
-	8,  // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
-	12, // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	19, // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	21, // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	22, // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	34, // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	25, // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	35, // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	36, // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	26, // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	27, // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	28, // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	29, // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	30, // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
-	9,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	23, // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	37, // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	38, // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	39, // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	32, // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	33, // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
-	40, // 26: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	41, // 27: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	42, // 28: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	40, // 29: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	43, // 30: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	44, // 31: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	45, // 32: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	46, // 33: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	47, // 34: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	6,  // 35: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	48, // 36: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	0,  // 37: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	49, // 38: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	50, // 39: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	51, // 40: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	52, // 41: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	52, // 42: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	53, // 43: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	17, // 44: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	54, // 45: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10, // 46: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	50, // 47: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	55, // 48: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	44, // 49: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	11, // 50: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	17, // 51: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	16, // 52: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	14, // 53: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	13, // 54: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	17, // 55: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	50, // 56: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	56, // 57: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	15, // 58: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	50, // 59: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	57, // 60: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	58, // 61: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	50, // 62: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	51, // 63: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	59, // 64: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	60, // 65: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	61, // 66: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	18, // 67: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	51, // 68: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	20, // 69: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	52, // 70: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	44, // 71: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	50, // 72: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	17, // 73: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	55, // 74: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	24, // 75: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	62, // 76: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	44, // 77: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	52, // 78: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	50, // 79: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	59, // 80: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	63, // 81: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	46, // 82: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	17, // 83: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	53, // 84: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	60, // 85: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	16, // 86: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	61, // 87: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	44, // 88: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	45, // 89: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	44, // 90: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	46, // 91: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	50, // 92: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	64, // 93: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	50, // 94: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	65, // 95: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,  // 96: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	44, // 97: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	66, // 98: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	99, // [99:99] is the sub-list for method output_type
-	99, // [99:99] is the sub-list for method input_type
-	99, // [99:99] is the sub-list for extension type_name
-	99, // [99:99] is the sub-list for extension extendee
-	0,  // [0:99] is the sub-list for field type_name
+	2,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
+	3,   // 1: spex.state.v1.Record.catalog_header:type_name -> spex.state.v1.CatalogHeader
+	4,   // 2: spex.state.v1.Record.stage:type_name -> spex.state.v1.StageRecord
+	5,   // 3: spex.state.v1.Record.spec:type_name -> spex.state.v1.SpecRecord
+	7,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
+	8,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
+	12,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
+	21,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	23,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	24,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	36,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	27,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	37,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	38,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	28,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	29,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	30,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	31,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	32,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	9,   // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
+	25,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	39,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	40,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	41,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	34,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	35,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	14,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
+	42,  // 27: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	43,  // 28: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	44,  // 29: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	42,  // 30: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	45,  // 31: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	46,  // 32: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	47,  // 33: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	48,  // 34: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	49,  // 35: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	6,   // 36: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	50,  // 37: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	0,   // 38: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	51,  // 39: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	52,  // 40: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	53,  // 41: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	54,  // 42: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	54,  // 43: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	55,  // 44: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	19,  // 45: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	56,  // 46: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10,  // 47: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	52,  // 48: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	57,  // 49: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	46,  // 50: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	11,  // 51: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	19,  // 52: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	18,  // 53: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	16,  // 54: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	15,  // 55: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	13,  // 56: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	58,  // 57: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	13,  // 58: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	13,  // 59: spex.state.v1.SourceRecord.erased:type_name -> spex.state.v1.PositionRecord
+	19,  // 60: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	52,  // 61: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	59,  // 62: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	17,  // 63: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	52,  // 64: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	60,  // 65: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	61,  // 66: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	52,  // 67: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	53,  // 68: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	62,  // 69: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	63,  // 70: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	64,  // 71: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	65,  // 72: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	20,  // 73: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	53,  // 74: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	66,  // 75: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	22,  // 76: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	54,  // 77: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	46,  // 78: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	52,  // 79: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	19,  // 80: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	57,  // 81: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	26,  // 82: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	67,  // 83: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	46,  // 84: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	54,  // 85: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	52,  // 86: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	62,  // 87: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	68,  // 88: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	48,  // 89: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	19,  // 90: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	55,  // 91: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	63,  // 92: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	18,  // 93: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	64,  // 94: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	46,  // 95: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	47,  // 96: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	46,  // 97: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	48,  // 98: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	52,  // 99: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	69,  // 100: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	52,  // 101: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	70,  // 102: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 103: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	46,  // 104: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	71,  // 105: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	106, // [106:106] is the sub-list for method output_type
+	106, // [106:106] is the sub-list for method input_type
+	106, // [106:106] is the sub-list for extension type_name
+	106, // [106:106] is the sub-list for extension extendee
+	0,   // [0:106] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -4435,6 +4632,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Note)(nil),
 		(*Record_Erasure)(nil),
 		(*Record_ErasedRequests)(nil),
+		(*Record_Source)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4442,7 +4640,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   33,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

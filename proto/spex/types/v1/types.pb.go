@@ -609,6 +609,140 @@ func (UncheckedReason) EnumDescriptor() ([]byte, []int) {
 	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
+// Effect is what a TransitionRequest did. From UNCHANGED on it stored no step: the response has the verdict OK, no action,
+// and the seq and state of the instance, if there is one.
+type Effect int32
+
+const (
+	// It stored or held an ordinary step.
+	Effect_EFFECT_UNSPECIFIED Effect = 0
+	// The instance began. If seq is 2, a step followed, and the response is about that.
+	Effect_EFFECT_BEGAN Effect = 1
+	// The instance was adopted. If seq is 2, a step followed, and the response is about that.
+	Effect_EFFECT_ADOPTED  Effect = 2
+	Effect_EFFECT_RESYNCED Effect = 3
+	// The instance is in that state already, or a snapshot found it known.
+	Effect_EFFECT_UNCHANGED Effect = 4
+	// The position is not after the last one of its source.
+	Effect_EFFECT_ALREADY_READ Effect = 5
+	// There is no such instance, and none was adopted.
+	Effect_EFFECT_SKIPPED Effect = 6
+	// The instance was deleted.
+	Effect_EFFECT_FORGOTTEN Effect = 7
+)
+
+// Enum value maps for Effect.
+var (
+	Effect_name = map[int32]string{
+		0: "EFFECT_UNSPECIFIED",
+		1: "EFFECT_BEGAN",
+		2: "EFFECT_ADOPTED",
+		3: "EFFECT_RESYNCED",
+		4: "EFFECT_UNCHANGED",
+		5: "EFFECT_ALREADY_READ",
+		6: "EFFECT_SKIPPED",
+		7: "EFFECT_FORGOTTEN",
+	}
+	Effect_value = map[string]int32{
+		"EFFECT_UNSPECIFIED":  0,
+		"EFFECT_BEGAN":        1,
+		"EFFECT_ADOPTED":      2,
+		"EFFECT_RESYNCED":     3,
+		"EFFECT_UNCHANGED":    4,
+		"EFFECT_ALREADY_READ": 5,
+		"EFFECT_SKIPPED":      6,
+		"EFFECT_FORGOTTEN":    7,
+	}
+)
+
+func (x Effect) Enum() *Effect {
+	p := new(Effect)
+	*p = x
+	return p
+}
+
+func (x Effect) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Effect) Descriptor() protoreflect.EnumDescriptor {
+	return file_spex_types_v1_types_proto_enumTypes[9].Descriptor()
+}
+
+func (Effect) Type() protoreflect.EnumType {
+	return &file_spex_types_v1_types_proto_enumTypes[9]
+}
+
+func (x Effect) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Effect.Descriptor instead.
+func (Effect) EnumDescriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
+}
+
+// StepKind is how a step came into a history.
+type StepKind int32
+
+const (
+	// It was reported with its action, or is an initialisation.
+	StepKind_STEP_KIND_UNSPECIFIED StepKind = 0
+	// Spex found the action from the two states. It is __unknown__ if none leads from one to the other.
+	StepKind_STEP_KIND_INFERRED StepKind = 1
+	// The instance was first seen in this state. The action is __initialisation__.
+	StepKind_STEP_KIND_ADOPTED StepKind = 2
+	// The instance was found in this state after a gap in its source. The action is __resync__.
+	StepKind_STEP_KIND_RESYNCED StepKind = 3
+	// A request named this state as its from_state, and the instance was in another. The action is __missed__.
+	StepKind_STEP_KIND_MISSED StepKind = 4
+)
+
+// Enum value maps for StepKind.
+var (
+	StepKind_name = map[int32]string{
+		0: "STEP_KIND_UNSPECIFIED",
+		1: "STEP_KIND_INFERRED",
+		2: "STEP_KIND_ADOPTED",
+		3: "STEP_KIND_RESYNCED",
+		4: "STEP_KIND_MISSED",
+	}
+	StepKind_value = map[string]int32{
+		"STEP_KIND_UNSPECIFIED": 0,
+		"STEP_KIND_INFERRED":    1,
+		"STEP_KIND_ADOPTED":     2,
+		"STEP_KIND_RESYNCED":    3,
+		"STEP_KIND_MISSED":      4,
+	}
+)
+
+func (x StepKind) Enum() *StepKind {
+	p := new(StepKind)
+	*p = x
+	return p
+}
+
+func (x StepKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (StepKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_spex_types_v1_types_proto_enumTypes[10].Descriptor()
+}
+
+func (StepKind) Type() protoreflect.EnumType {
+	return &file_spex_types_v1_types_proto_enumTypes[10]
+}
+
+func (x StepKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use StepKind.Descriptor instead.
+func (StepKind) EnumDescriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+}
+
 // LossReason states why a held step could not be applied.
 type LossReason int32
 
@@ -658,11 +792,11 @@ func (x LossReason) String() string {
 }
 
 func (LossReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[9].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[11].Descriptor()
 }
 
 func (LossReason) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[9]
+	return &file_spex_types_v1_types_proto_enumTypes[11]
 }
 
 func (x LossReason) Number() protoreflect.EnumNumber {
@@ -671,7 +805,7 @@ func (x LossReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LossReason.Descriptor instead.
 func (LossReason) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 // RunViolationKind is what the steps of an instance prove, whatever its model has.
@@ -712,11 +846,11 @@ func (x RunViolationKind) String() string {
 }
 
 func (RunViolationKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[10].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[12].Descriptor()
 }
 
 func (RunViolationKind) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[10]
+	return &file_spex_types_v1_types_proto_enumTypes[12]
 }
 
 func (x RunViolationKind) Number() protoreflect.EnumNumber {
@@ -725,7 +859,7 @@ func (x RunViolationKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RunViolationKind.Descriptor instead.
 func (RunViolationKind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 // Reason is the machine-readable cause of an error.
@@ -897,11 +1031,11 @@ func (x Reason) String() string {
 }
 
 func (Reason) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[11].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[13].Descriptor()
 }
 
 func (Reason) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[11]
+	return &file_spex_types_v1_types_proto_enumTypes[13]
 }
 
 func (x Reason) Number() protoreflect.EnumNumber {
@@ -910,7 +1044,7 @@ func (x Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Reason.Descriptor instead.
 func (Reason) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 // SpaceLevel states how a node reacts to the free space on its disk.
@@ -953,11 +1087,11 @@ func (x SpaceLevel) String() string {
 }
 
 func (SpaceLevel) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[12].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[14].Descriptor()
 }
 
 func (SpaceLevel) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[12]
+	return &file_spex_types_v1_types_proto_enumTypes[14]
 }
 
 func (x SpaceLevel) Number() protoreflect.EnumNumber {
@@ -966,7 +1100,7 @@ func (x SpaceLevel) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SpaceLevel.Descriptor instead.
 func (SpaceLevel) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 // MemoryLevel states how the shards of a node react to its free memory.
@@ -1013,11 +1147,11 @@ func (x MemoryLevel) String() string {
 }
 
 func (MemoryLevel) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[13].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[15].Descriptor()
 }
 
 func (MemoryLevel) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[13]
+	return &file_spex_types_v1_types_proto_enumTypes[15]
 }
 
 func (x MemoryLevel) Number() protoreflect.EnumNumber {
@@ -1026,7 +1160,7 @@ func (x MemoryLevel) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MemoryLevel.Descriptor instead.
 func (MemoryLevel) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 // Role states what a caller may do. Each role includes the ones before it, except that
@@ -1082,11 +1216,11 @@ func (x Role) String() string {
 }
 
 func (Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[14].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[16].Descriptor()
 }
 
 func (Role) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[14]
+	return &file_spex_types_v1_types_proto_enumTypes[16]
 }
 
 func (x Role) Number() protoreflect.EnumNumber {
@@ -1095,7 +1229,7 @@ func (x Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Role.Descriptor instead.
 func (Role) EnumDescriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 type PrunableStates_Kind int32
@@ -1137,11 +1271,11 @@ func (x PrunableStates_Kind) String() string {
 }
 
 func (PrunableStates_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[15].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[17].Descriptor()
 }
 
 func (PrunableStates_Kind) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[15]
+	return &file_spex_types_v1_types_proto_enumTypes[17]
 }
 
 func (x PrunableStates_Kind) Number() protoreflect.EnumNumber {
@@ -2452,6 +2586,80 @@ func (x *Consequences) GetExamples() []*Transition {
 	return nil
 }
 
+// Position is the place of a record in its source. Positions are ordered by major, then by minor.
+type Position struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Up to 128 bytes. An instance can have 32 sources within one request window.
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// For example a commit's log sequence number and the row's index in the commit, or an offset and 0.
+	Major uint64 `protobuf:"varint,2,opt,name=major,proto3" json:"major,omitempty"`
+	Minor uint64 `protobuf:"varint,3,opt,name=minor,proto3" json:"minor,omitempty"`
+	// The positions order the records of all instances, and the source is read in about that order: a log, a partition, a file.
+	// Then records count once even long after their instance is gone. Leave it unset for a number that each instance
+	// counts for itself, such as the version of a row: that is kept for one request window after the instance.
+	Global        bool `protobuf:"varint,4,opt,name=global,proto3" json:"global,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Position) Reset() {
+	*x = Position{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Position) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Position) ProtoMessage() {}
+
+func (x *Position) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Position.ProtoReflect.Descriptor instead.
+func (*Position) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Position) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Position) GetMajor() uint64 {
+	if x != nil {
+		return x.Major
+	}
+	return 0
+}
+
+func (x *Position) GetMinor() uint64 {
+	if x != nil {
+		return x.Minor
+	}
+	return 0
+}
+
+func (x *Position) GetGlobal() bool {
+	if x != nil {
+		return x.Global
+	}
+	return false
+}
+
 // RunViolation states that the steps of an instance, taken alone, violate the
 // specification. Spex follows an instance from the step at which it leaves the model.
 type RunViolation struct {
@@ -2472,7 +2680,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2692,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2705,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -2558,7 +2766,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2778,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2791,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -2647,7 +2855,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2659,7 +2867,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2672,7 +2880,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -2738,7 +2946,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +2958,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +2971,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -2813,7 +3021,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +3033,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +3046,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -2876,7 +3084,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +3096,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2901,7 +3109,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Grant) GetRole() Role {
@@ -2949,7 +3157,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3169,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3182,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -3168,7 +3376,12 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\bdeviates\x18\x03 \x01(\bR\bdeviates\"[\n" +
 	"\fConsequences\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x125\n" +
-	"\bexamples\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\bexamples\"\xbb\x01\n" +
+	"\bexamples\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\bexamples\"f\n" +
+	"\bPosition\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
+	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
+	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\xbb\x01\n" +
 	"\fRunViolation\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.spex.types.v1.RunViolationKindR\x04kind\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1b\n" +
@@ -3291,7 +3504,22 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x19UNCHECKED_REASON_OVERFLOW\x10\x03\x12\x1c\n" +
 	"\x18UNCHECKED_REASON_NO_STEP\x10\x04\x12\x1e\n" +
 	"\x1aUNCHECKED_REASON_NO_TOTALS\x10\x05\x12\x1a\n" +
-	"\x16UNCHECKED_REASON_LIMIT\x10\x06*\xc3\x01\n" +
+	"\x16UNCHECKED_REASON_LIMIT\x10\x06*\xb4\x01\n" +
+	"\x06Effect\x12\x16\n" +
+	"\x12EFFECT_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fEFFECT_BEGAN\x10\x01\x12\x12\n" +
+	"\x0eEFFECT_ADOPTED\x10\x02\x12\x13\n" +
+	"\x0fEFFECT_RESYNCED\x10\x03\x12\x14\n" +
+	"\x10EFFECT_UNCHANGED\x10\x04\x12\x17\n" +
+	"\x13EFFECT_ALREADY_READ\x10\x05\x12\x12\n" +
+	"\x0eEFFECT_SKIPPED\x10\x06\x12\x14\n" +
+	"\x10EFFECT_FORGOTTEN\x10\a*\x82\x01\n" +
+	"\bStepKind\x12\x19\n" +
+	"\x15STEP_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12STEP_KIND_INFERRED\x10\x01\x12\x15\n" +
+	"\x11STEP_KIND_ADOPTED\x10\x02\x12\x16\n" +
+	"\x12STEP_KIND_RESYNCED\x10\x03\x12\x14\n" +
+	"\x10STEP_KIND_MISSED\x10\x04*\xc3\x01\n" +
 	"\n" +
 	"LossReason\x12\x1b\n" +
 	"\x17LOSS_REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
@@ -3379,8 +3607,8 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 	return file_spex_types_v1_types_proto_rawDescData
 }
 
-var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 16)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -3391,36 +3619,39 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(OnMissingModel)(0),           // 6: spex.types.v1.OnMissingModel
 	(DataType)(0),                 // 7: spex.types.v1.DataType
 	(UncheckedReason)(0),          // 8: spex.types.v1.UncheckedReason
-	(LossReason)(0),               // 9: spex.types.v1.LossReason
-	(RunViolationKind)(0),         // 10: spex.types.v1.RunViolationKind
-	(Reason)(0),                   // 11: spex.types.v1.Reason
-	(SpaceLevel)(0),               // 12: spex.types.v1.SpaceLevel
-	(MemoryLevel)(0),              // 13: spex.types.v1.MemoryLevel
-	(Role)(0),                     // 14: spex.types.v1.Role
-	(PrunableStates_Kind)(0),      // 15: spex.types.v1.PrunableStates.Kind
-	(*Transition)(nil),            // 16: spex.types.v1.Transition
-	(*ErrorPolicy)(nil),           // 17: spex.types.v1.ErrorPolicy
-	(*PrunableStates)(nil),        // 18: spex.types.v1.PrunableStates
-	(*Specification)(nil),         // 19: spex.types.v1.Specification
-	(*DataField)(nil),             // 20: spex.types.v1.DataField
-	(*StateTimeout)(nil),          // 21: spex.types.v1.StateTimeout
-	(*Rule)(nil),                  // 22: spex.types.v1.Rule
-	(*Instruction)(nil),           // 23: spex.types.v1.Instruction
-	(*Finding)(nil),               // 24: spex.types.v1.Finding
-	(*RuleCounts)(nil),            // 25: spex.types.v1.RuleCounts
-	(*SpecificationPart)(nil),     // 26: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 27: spex.types.v1.Judgement
-	(*Origin)(nil),                // 28: spex.types.v1.Origin
-	(*Consequences)(nil),          // 29: spex.types.v1.Consequences
-	(*RunViolation)(nil),          // 30: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 31: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 32: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 33: spex.types.v1.Space
-	(*Memory)(nil),                // 34: spex.types.v1.Memory
-	(*Grant)(nil),                 // 35: spex.types.v1.Grant
-	(*Notifications)(nil),         // 36: spex.types.v1.Notifications
-	(*durationpb.Duration)(nil),   // 37: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
+	(Effect)(0),                   // 9: spex.types.v1.Effect
+	(StepKind)(0),                 // 10: spex.types.v1.StepKind
+	(LossReason)(0),               // 11: spex.types.v1.LossReason
+	(RunViolationKind)(0),         // 12: spex.types.v1.RunViolationKind
+	(Reason)(0),                   // 13: spex.types.v1.Reason
+	(SpaceLevel)(0),               // 14: spex.types.v1.SpaceLevel
+	(MemoryLevel)(0),              // 15: spex.types.v1.MemoryLevel
+	(Role)(0),                     // 16: spex.types.v1.Role
+	(PrunableStates_Kind)(0),      // 17: spex.types.v1.PrunableStates.Kind
+	(*Transition)(nil),            // 18: spex.types.v1.Transition
+	(*ErrorPolicy)(nil),           // 19: spex.types.v1.ErrorPolicy
+	(*PrunableStates)(nil),        // 20: spex.types.v1.PrunableStates
+	(*Specification)(nil),         // 21: spex.types.v1.Specification
+	(*DataField)(nil),             // 22: spex.types.v1.DataField
+	(*StateTimeout)(nil),          // 23: spex.types.v1.StateTimeout
+	(*Rule)(nil),                  // 24: spex.types.v1.Rule
+	(*Instruction)(nil),           // 25: spex.types.v1.Instruction
+	(*Finding)(nil),               // 26: spex.types.v1.Finding
+	(*RuleCounts)(nil),            // 27: spex.types.v1.RuleCounts
+	(*SpecificationPart)(nil),     // 28: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 29: spex.types.v1.Judgement
+	(*Origin)(nil),                // 30: spex.types.v1.Origin
+	(*Consequences)(nil),          // 31: spex.types.v1.Consequences
+	(*Position)(nil),              // 32: spex.types.v1.Position
+	(*RunViolation)(nil),          // 33: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 34: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 35: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 36: spex.types.v1.Space
+	(*Memory)(nil),                // 37: spex.types.v1.Memory
+	(*Grant)(nil),                 // 38: spex.types.v1.Grant
+	(*Notifications)(nil),         // 39: spex.types.v1.Notifications
+	(*durationpb.Duration)(nil),   // 40: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -3428,44 +3659,44 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 2: spex.types.v1.ErrorPolicy.transition_timeout:type_name -> spex.types.v1.ErrorAction
 	4,  // 3: spex.types.v1.ErrorPolicy.coverage_gap:type_name -> spex.types.v1.ErrorAction
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
-	15, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
-	16, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	37, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	37, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
-	18, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
+	17, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
+	18, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
+	40, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	40, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	20, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
-	17, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	19, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	37, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	26, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
-	20, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
-	22, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
-	21, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
+	40, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	28, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	22, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
+	24, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
+	23, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	7,  // 18: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	37, // 19: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
-	23, // 20: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
+	40, // 19: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	25, // 20: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 21: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
 	2,  // 22: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	37, // 23: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	38, // 24: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	40, // 23: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	41, // 24: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 25: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
-	38, // 26: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	38, // 27: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	16, // 28: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	41, // 26: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	41, // 27: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	18, // 28: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
 	0,  // 29: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
 	0,  // 30: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	16, // 31: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	16, // 32: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	10, // 33: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	18, // 31: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	18, // 32: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	12, // 33: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
 	0,  // 34: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	16, // 35: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	11, // 36: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	12, // 37: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	13, // 38: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	14, // 39: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	38, // 40: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	38, // 41: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	38, // 42: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	18, // 35: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	13, // 36: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	14, // 37: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	15, // 38: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	16, // 39: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	41, // 40: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	41, // 41: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	41, // 42: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
 	43, // [43:43] is the sub-list for method output_type
 	43, // [43:43] is the sub-list for method input_type
 	43, // [43:43] is the sub-list for extension type_name
@@ -3483,8 +3714,8 @@ func file_spex_types_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
-			NumEnums:      16,
-			NumMessages:   21,
+			NumEnums:      18,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
