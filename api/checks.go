@@ -187,17 +187,17 @@ func (c *checks) stuck(v int64) {
 
 // eventTime checks an event time. It removes the event time 1970-01-01 00:00:00 UTC: logs without
 // times contain it, and in the stored state it means that a step has no event time.
-func (c *checks) eventTime(v **timestamppb.Timestamp) {
+func (c *checks) eventTime(field string, v **timestamppb.Timestamp) {
 	if *v == nil {
 		return
 	}
 	if err := (*v).CheckValid(); err != nil {
-		c.add(Malformed("event_time", "is not a time: "+err.Error(), "give seconds since 1970 and 0 to 999,999,999 nanoseconds"))
+		c.add(Malformed(field, "is not a time: "+err.Error(), "give seconds since 1970 and 0 to 999,999,999 nanoseconds"))
 		return
 	}
 	t := (*v).AsTime()
 	if t.Before(minEventTime) || t.After(maxEventTime) {
-		c.add(Malformed("event_time", fmt.Sprintf("%s is out of range", t.Format(time.RFC3339)), "times from 1678 to 2261 can be kept"))
+		c.add(Malformed(field, fmt.Sprintf("%s is out of range", t.Format(time.RFC3339)), "times from 1678 to 2261 can be kept"))
 		return
 	}
 	if t.UnixNano() == 0 {

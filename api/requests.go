@@ -23,7 +23,7 @@ func CheckInit(r *spexv1.InitInstanceRequest, ids RequestIDs) error {
 		c.add(spec.CheckState("initial_state", r.InitialState))
 	}
 	c.add(spec.CheckMeta(r.Meta))
-	c.eventTime(&r.EventTime)
+	c.eventTime("event_time", &r.EventTime)
 	c.commandSize(r)
 	c.requestID(ids, &r.RequestId, false, "")
 	return c.err

@@ -122,7 +122,8 @@ func afters() []fieldValue {
 	}
 }
 
-func metas() []fieldValue {
+// fieldMaps are the values that cross every rule of a map with at most so many keys and bytes.
+func fieldMaps(most, size int) []fieldValue {
 	keys := func(n int) map[string]string {
 		m := make(map[string]string)
 		for i := range n {
@@ -131,9 +132,9 @@ func metas() []fieldValue {
 		return m
 	}
 	return []fieldValue{
-		{"none", map[string]string(nil), fine}, {"64 keys", keys(64), fine}, {"65 keys", keys(65), limit},
-		{"8 KiB", map[string]string{"k": text(8<<10 - 1)}, fine}, {"8 KiB and a byte", map[string]string{"k": text(8 << 10)}, limit},
-		{"a long key", map[string]string{text(8<<10 + 1): ""}, limit}, {"an empty key", map[string]string{"": "v"}, invalid},
+		{"none", map[string]string(nil), fine}, {"all keys", keys(most), fine}, {"one key more", keys(most + 1), limit},
+		{"full size", map[string]string{"k": text(size - 1)}, fine}, {"one byte more", map[string]string{"k": text(size)}, limit},
+		{"a long key", map[string]string{text(size + 1): ""}, limit}, {"an empty key", map[string]string{"": "v"}, invalid},
 		{"a key with a newline", map[string]string{"a\nb": "v"}, invalid}, {"a value that is not UTF-8", map[string]string{"k": "\xff"}, invalid},
 	}
 }
@@ -158,14 +159,15 @@ func apiRules() map[string]requestRules {
 			&spexv1.InitInstanceRequest{Spec: "s", Id: "i"},
 			func(m proto.Message) error { return CheckInit(m.(*spexv1.InitInstanceRequest), uuids) },
 			map[string][]fieldValue{"namespace": namespaces, "spec": specNames, "spec_version": nil, "id": ids,
-				"initial_state": also([]fieldValue{{"empty", "", fine}}, states[1:]...), "meta": metas(),
-				"request_id": requestIDs(fine), "event_time": times, "min_catalog_index": nil},
+				"initial_state": also([]fieldValue{{"empty", "", fine}}, states[1:]...), "meta": fieldMaps(64, 8<<10),
+				"request_id": requestIDs(fine), "event_time": times, "min_catalog_index": nil, "event_clock": nil},
 		},
 		"Transition": {
 			&spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "s"},
 			func(m proto.Message) error { return CheckTransition(m.(*spexv1.TransitionRequest), uuids) },
 			map[string][]fieldValue{"namespace": namespaces, "id": ids, "action": actions, "to_state": also([]fieldValue{{"empty", "", fine}}, states[1:]...),
-				"request_id": requestIDs(fine), "expected_seq": nil, "event_time": times, "incarnation": nil, "after": afters()},
+				"request_id": requestIDs(fine), "expected_seq": nil, "event_time": times, "incarnation": nil, "after": afters(),
+				"data": fieldMaps(16, 1<<10), "quiet_until": times},
 		},
 		"Transition with expected_seq": {
 			&spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "s", ExpectedSeq: 2},
@@ -214,7 +216,7 @@ func apiRules() map[string]requestRules {
 			&spexv1.ListDeviationsRequest{},
 			func(m proto.Message) error { return CheckDeviations(m.(*spexv1.ListDeviationsRequest)) },
 			map[string][]fieldValue{"namespace": namespaces, "spec": also([]fieldValue{{"empty", "", fine}}, specNames[1:]...),
-				"consistency": consistencies, "limit": counts(10_000), "unreviewed": nil, "transition": nil,
+				"consistency": consistencies, "limit": counts(10_000), "unreviewed": nil, "transition": nil, "rule": nil,
 				"spec_version": {{"none", uint64(0), fine}, {"without a specification", uint64(2), invalid}},
 				"occurrences":  {{"none", uint32(0), fine}, {"without a specification", uint32(2), invalid}},
 				"order":        {{"by count", spexv1.DeviationOrder(0), fine}, {"newest", spexv1.DeviationOrder(1), fine}, {"unknown", spexv1.DeviationOrder(2), invalid}}},

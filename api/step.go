@@ -25,8 +25,8 @@ func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 	if r.ToState != "" {
 		c.add(spec.CheckState("to_state", r.ToState))
 	}
-	c.eventTime(&r.EventTime)
-	c.eventTime(&r.QuietUntil)
+	c.eventTime("event_time", &r.EventTime)
+	c.eventTime("quiet_until", &r.QuietUntil)
 	c.add(spec.CheckData(r.Data))
 	c.commandSize(r)
 	c.requestID(ids, &r.RequestId, false, "")

@@ -13,7 +13,7 @@ import (
 // The feature levels from which servers know the fields of a specification that were added after the first release.
 const (
 	levelFirstModel = 2
-	levelRules      = 6
+	levelRules      = 7
 )
 
 // requireFeatures refuses a server of an earlier release that would drop a part of the
