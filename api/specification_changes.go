@@ -69,7 +69,7 @@ func settingsInWords(s *spec.Specification) map[string]string {
 	if s.TransitionTimeout > 0 {
 		out["transition_timeout"] = spec.FormatDuration(s.TransitionTimeout)
 	}
-	if s.Policy.Rule == typesv1.ErrorAction_ERROR_ACTION_ACCEPT {
+	if s.RulePolicy == typesv1.ErrorAction_ERROR_ACTION_ACCEPT {
 		out["on_error.rule"] = "accept"
 	}
 	return out

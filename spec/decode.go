@@ -50,7 +50,7 @@ func (p *parser) specification(root *yaml.Node) (*Specification, error) {
 		case "on_missing_model":
 			s.OnMissingModel, err = oneOf(p, name, value, missingChoices)
 		case "on_error":
-			s.Policy, err = p.policy(value)
+			s.Policy, s.RulePolicy, err = p.policy(value)
 		case "history_limit":
 			s.HistoryLimit, err = p.historyLimit(value)
 		case "description":
@@ -162,10 +162,10 @@ func (p *parser) prunable(n *yaml.Node) (Prunable, error) {
 	return out, nil
 }
 
-func (p *parser) policy(n *yaml.Node) (Policy, error) {
-	policy := DefaultPolicy()
+func (p *parser) policy(n *yaml.Node) (policy Policy, rule typesv1.ErrorAction, err error) {
+	policy = DefaultPolicy()
 	policy.CoverageGap = typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED // Normalize sets its default
-	err := p.fields("on_error", n, errorFields, func(name string, _, value *yaml.Node) error {
+	err = p.fields("on_error", n, errorFields, func(name string, _, value *yaml.Node) error {
 		action, err := oneOf(p, "on_error."+name, value, actionChoices)
 		switch name {
 		case "deviation_still_equivalent":
@@ -177,11 +177,11 @@ func (p *parser) policy(n *yaml.Node) (Policy, error) {
 		case "coverage_gap":
 			policy.CoverageGap = action
 		case "rule":
-			policy.Rule = action
+			rule = action
 		}
 		return err
 	})
-	return policy, err
+	return policy, rule, err
 }
 
 func (p *parser) historyLimit(n *yaml.Node) (uint32, error) {

@@ -57,7 +57,6 @@ func TestParseReadsEveryField(t *testing.T) {
 			DeviationNotEquivalent:   typesv1.ErrorAction_ERROR_ACTION_ACCEPT,
 			TransitionTimeout:        typesv1.ErrorAction_ERROR_ACTION_ACCEPT,
 			CoverageGap:              typesv1.ErrorAction_ERROR_ACTION_ACCEPT,
-			Rule:                     typesv1.ErrorAction_ERROR_ACTION_REJECT,
 		},
 		FirstModel:   typesv1.FirstModel_FIRST_MODEL_SPECIFICATION,
 		HistoryLimit: 50,
@@ -252,7 +251,8 @@ func anySpecification(t *rapid.T) *Specification {
 	}
 	s.OnMissingModel = typesv1.OnMissingModel(rapid.IntRange(0, 2).Draw(t, "missing"))
 	policy := rapid.Map(rapid.IntRange(0, 2), func(v int) typesv1.ErrorAction { return typesv1.ErrorAction(v) })
-	s.Policy = Policy{policy.Draw(t, "still"), policy.Draw(t, "not"), policy.Draw(t, "timeout"), policy.Draw(t, "gap"), policy.Draw(t, "rule")}
+	s.Policy = Policy{policy.Draw(t, "still"), policy.Draw(t, "not"), policy.Draw(t, "timeout"), policy.Draw(t, "gap")}
+	s.RulePolicy = policy.Draw(t, "rule")
 	s.FirstModel = typesv1.FirstModel(rapid.IntRange(0, 1).Draw(t, "first model"))
 	if len(s.Transitions) > 0 && rapid.Bool().Draw(t, "model: specification") {
 		s.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION

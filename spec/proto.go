@@ -26,8 +26,8 @@ func FromProto(m *typesv1.Specification) (*Specification, error) {
 			DeviationNotEquivalent:   m.GetErrorPolicy().GetDeviationNotEquivalent(),
 			TransitionTimeout:        m.GetErrorPolicy().GetTransitionTimeout(),
 			CoverageGap:              m.GetErrorPolicy().GetCoverageGap(),
-			Rule:                     m.GetErrorPolicy().GetRule(),
 		},
+		RulePolicy:              m.GetErrorPolicy().GetRule(),
 		HistoryLimit:            m.GetHistoryLimit(),
 		TimeoutInTerminalStates: m.GetTimeoutInTerminalStates(),
 		Transitions:             fromTransitions(m.GetTransitions()),
@@ -116,6 +116,7 @@ func (s *Specification) Proto() *typesv1.Specification {
 		InitialState:   s.InitialState,
 		OnMissingModel: s.OnMissingModel,
 		ErrorPolicy: &typesv1.ErrorPolicy{
+			Rule:                     s.RulePolicy,
 			DeviationStillEquivalent: s.Policy.DeviationStillEquivalent,
 			DeviationNotEquivalent:   s.Policy.DeviationNotEquivalent,
 			TransitionTimeout:        s.Policy.TransitionTimeout,
@@ -132,9 +133,6 @@ func (s *Specification) Proto() *typesv1.Specification {
 	}
 	if s.Policy.CoverageGap != s.Policy.DeviationStillEquivalent {
 		m.ErrorPolicy.CoverageGap = s.Policy.CoverageGap
-	}
-	if s.Policy.Rule != DefaultPolicy().Rule {
-		m.ErrorPolicy.Rule = s.Policy.Rule
 	}
 	s.rulesToProto(m)
 	if s.CauseTimeout > 0 && s.CauseTimeout != DefaultCauseTimeout {

@@ -47,6 +47,9 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 
 // normalizeRules normalises the description, the data, the timeouts and the rules.
 func (s *Specification) normalizeRules() {
+	if s.RulePolicy == typesv1.ErrorAction_ERROR_ACTION_REJECT {
+		s.RulePolicy = typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED
+	}
 	s.Description = strings.TrimSpace(s.Description)
 	if len(s.Data) == 0 {
 		s.Data = nil

@@ -68,8 +68,6 @@ type Policy struct {
 	// CoverageGap applies to steps that the specification allows and the model has not seen. The
 	// default is the value of DeviationStillEquivalent.
 	CoverageGap typesv1.ErrorAction
-	// Rule applies to steps that break a rule, and to deadlines of rules that pass. The default is reject.
-	Rule typesv1.ErrorAction
 }
 
 // DefaultPolicy returns the policy of a specification that has none.
@@ -79,7 +77,6 @@ func DefaultPolicy() Policy {
 		DeviationNotEquivalent:   typesv1.ErrorAction_ERROR_ACTION_REJECT,
 		TransitionTimeout:        typesv1.ErrorAction_ERROR_ACTION_REJECT,
 		CoverageGap:              typesv1.ErrorAction_ERROR_ACTION_ACCEPT,
-		Rule:                     typesv1.ErrorAction_ERROR_ACTION_REJECT,
 	}
 }
 
@@ -127,6 +124,9 @@ type Specification struct {
 	Data map[string]typesv1.DataType
 	// Rules are in the order of their declaration.
 	Rules []Rule
+	// RulePolicy is on_error.rule, for steps that break a rule and for deadlines of rules that pass. The default is reject, which
+	// Normalize writes as 0. It is no field of Policy, whose values released programs compare.
+	RulePolicy typesv1.ErrorAction
 }
 
 // Normalize replaces every value that means "the default" by the default itself, so that two
@@ -154,7 +154,6 @@ func (s *Specification) Normalize() {
 		{&s.Policy.DeviationStillEquivalent, &def.DeviationStillEquivalent},
 		{&s.Policy.DeviationNotEquivalent, &def.DeviationNotEquivalent},
 		{&s.Policy.TransitionTimeout, &def.TransitionTimeout},
-		{&s.Policy.Rule, &def.Rule},
 	} {
 		if *f.field == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 			*f.field = *f.def
@@ -259,7 +258,7 @@ func (s *Specification) validateSettings() error {
 		{"on_error.deviation_not_equivalent", s.Policy.DeviationNotEquivalent},
 		{"on_error.transition_timeout", s.Policy.TransitionTimeout},
 		{"on_error.coverage_gap", s.Policy.CoverageGap},
-		{"on_error.rule", s.Policy.Rule},
+		{"on_error.rule", s.RulePolicy},
 	} {
 		if _, ok := typesv1.ErrorAction_name[int32(a.value)]; !ok {
 			return &FieldError{Field: a.field, Problem: fmt.Sprintf("has the unknown value %d", a.value), Hint: "use accept or reject", Kind: Malformed}

@@ -123,7 +123,7 @@ func (s *Specification) writeSettings(b *bytes.Buffer, field func(name, value st
 	if w := word(s.OnMissingModel, missingChoices); w != missingChoices[0].word {
 		field("on_missing_model", w)
 	}
-	if def := DefaultPolicy(); s.Policy != def {
+	if def := DefaultPolicy(); s.Policy != def || s.RulePolicy != 0 {
 		b.WriteString("on_error:\n")
 		if v := s.Policy.DeviationStillEquivalent; v != def.DeviationStillEquivalent {
 			field("  deviation_still_equivalent", word(v, actionChoices))
@@ -137,7 +137,7 @@ func (s *Specification) writeSettings(b *bytes.Buffer, field func(name, value st
 		if v := s.Policy.CoverageGap; v != s.Policy.DeviationStillEquivalent {
 			field("  coverage_gap", word(v, actionChoices))
 		}
-		if v := s.Policy.Rule; v != def.Rule {
+		if v := s.RulePolicy; v != 0 {
 			field("  rule", word(v, actionChoices))
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -251,7 +252,7 @@ func specToJSON(s *spec.Specification, version uint64) specJSON {
 			DeviationNotEquivalent:   action(policy.GetDeviationNotEquivalent()),
 			TransitionTimeout:        action(policy.GetTransitionTimeout()),
 			CoverageGap:              action(s.Policy.CoverageGap),
-			Rule:                     action(s.Policy.Rule),
+			Rule:                     action(cmp.Or(s.RulePolicy, typesv1.ErrorAction_ERROR_ACTION_REJECT)),
 		},
 		Description:   s.Description,
 		specRulesJSON: specRulesToJSON(m),
