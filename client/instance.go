@@ -97,8 +97,8 @@ func WithSpecVersion(version uint64) InitOption {
 	return initOption(func(c *stepCall) { c.init.SpecVersion = version })
 }
 
-// WithEventClock makes only the event times of its steps decide whether the instance is in time, not the clock of the
-// cluster. It is for steps of the past, and needs feature level 7.
+// WithEventClock makes the event times of its steps decide whether the instance is in time. Only the transition timeout
+// also passes by the clock of the cluster. It is for steps of the past, and needs feature level 7.
 func WithEventClock() InitOption {
 	return initOption(func(c *stepCall) { c.init.EventClock = true })
 }

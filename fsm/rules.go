@@ -79,6 +79,11 @@ func (s *Shard) takeResult(p *specState, key Key, in *instance, res rules.Result
 	}
 	for _, f := range res.Findings {
 		p := s.attribute(f, p, in)
+		if f.Kind == rules.Timeout && f.Seq == in.timedOut { // the clock of the cluster was first, and has reported it
+			in.timedOut = 0
+			in.keep(f)
+			continue
+		}
 		i := p.ruleSet.Index(f.Rule)
 		if i >= 0 {
 			rules.Count(p.ruleCounts[i], f, time.Unix(0, s.now))

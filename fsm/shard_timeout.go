@@ -113,7 +113,7 @@ func (s *Shard) addDeadlines(v *InstanceView, inst *instance) *InstanceView {
 		v.Deadline = v.UpdatedAt.Add(time.Duration(p.rules.timeout))
 	}
 	for _, d := range inst.rules.GetDeadlines() {
-		if d.Rule == rules.StateTimeout {
+		if d.Rule == rules.StateTimeout && p.ruleSet.Times(inst.rules, inst.state) {
 			v.Deadline, v.TimedOut = time.Unix(0, d.Due), d.Overdue
 		}
 	}

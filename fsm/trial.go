@@ -137,7 +137,7 @@ func (t *Trial) try(old stored) (Tried, error) {
 	if in.seq == old.live.seq {
 		t.advance(rec, old.now, old.restored)
 		if in.rules.GetEventClock() {
-			s.takeResult(t.spec, rec.key, in, t.spec.ruleSet.Expire(in.rules, old.live.clock(old.now)))
+			s.expireRulesAt(rec, old.live.clock(old.now))
 		}
 		res.Differences, res.Undecided = refused, 0
 		t.compare(&res, old.view, s.viewOf(rec))

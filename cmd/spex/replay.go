@@ -56,9 +56,9 @@ The summary counts the events by conformance. It also has the timeouts, and for 
 the cases in which it was broken, overdue or unchecked.
 
 Deadlines count by the times of the log, which ends with its latest event or at --until:
-a deadline after that is still open. The clock of the cluster never times these instances
-out. To import instances that programs will continue, give --live: their deadlines then
-count from the replay.
+a deadline after that is still open. Afterwards, only transition_timeout also passes by the
+clock of the cluster. To import instances that programs will continue, give --live: all
+their deadlines then count from the replay.
 
 The fields that the specification declares under data are read from the columns with their
 names (XES: attributes of the event). A field becomes metadata if rules read it as meta.NAME,

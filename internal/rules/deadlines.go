@@ -18,10 +18,13 @@ import (
 // StateTimeout is the rule of the deadline that limits the stay in a state.
 const StateTimeout = -1
 
-// Times reports whether the Set decides when an instance in a state times out.
+// Times reports whether the Set alone decides when an instance in a state times out. A program may continue an instance with an
+// event clock, so its transition timeout also passes by the clock of the cluster, unless event times have made it pass.
 func (s *Set) Times(state *statev1.RuleState, name string) bool {
 	_, listed := s.timeouts[name]
-	return listed || state.GetEventClock()
+	return listed || state.GetEventClock() && slices.ContainsFunc(state.Deadlines, func(d *statev1.RuleDeadline) bool {
+		return d.Rule == StateTimeout && d.Overdue
+	})
 }
 
 // Next returns the earliest deadline that the clock can make pass.

@@ -681,7 +681,7 @@ type InitInstanceRequest struct {
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	// A node that has not applied this index of the catalog catches up first; see ApplySpecificationResponse.
 	MinCatalogIndex uint64 `protobuf:"varint,9,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
-	// Only the event times of its steps decide whether the instance is in time, not the clock: for a replay. It needs feature level 7.
+	// For a replay: deadlines pass by the event times of the steps, and only transition_timeout also by the clock. It needs feature level 7.
 	EventClock    bool `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
