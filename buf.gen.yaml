@@ -12,7 +12,10 @@ plugins:
     strategy: all
     opt:
       - paths=source_relative
-      - features=size+marshal+unmarshal
+      - features=size+marshal+unmarshal+pool
+      # Decoding uses the elements of these again.
+      - pool=github.com/spexio/spex/proto/spex/state/v1.HistoryRecord
+      - pool=github.com/spexio/spex/proto/spex/state/v1.WindowRecord
     types:
       - spex.v1.TransitionBatchRequest
       - spex.v1.TransitionBatchResponse

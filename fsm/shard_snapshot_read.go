@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/snaprecord"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -44,10 +45,13 @@ type shardRestore struct {
 	merge bool
 	spec  *specState
 	rec   *record
+	// packed is the last record if the shard has packed it. The next one takes over the memory of its lists.
+	packed  *record
+	decoder snaprecord.Decoder
 }
 
 // decode restores an encoded record.
-func (b *shardRestore) decode(raw []byte) error { return snapshot.Decode(raw, b.apply) }
+func (b *shardRestore) decode(raw []byte) error { return b.decoder.Decode(raw, b.apply) }
 
 // flush stores the current record, which is complete now. It checks the conditions that Apply relies on: a
 // replica must not begin with a state at which it would stop later.
@@ -70,6 +74,9 @@ func (b *shardRestore) flush() error {
 	}
 	old, replaced := b.records.load(r) // the records arrive in the order of their keys
 	b.countUse(r, old, replaced)
+	if r.slot == nil && r.live != nil {
+		b.packed = r
+	}
 	if r.live == nil {
 		b.expiring.Set(r.expiry())
 		return nil
@@ -154,7 +161,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		if err := b.flush(); err != nil {
 			return err
 		}
-		b.rec = restoreInstance(kind.Instance)
+		b.rec, b.packed = restoreInstance(kind.Instance, b.packed), nil
 		if b.rec.live != nil {
 			var err error
 			b.rec.live.trail, err = b.Shard.spec(b.rec.spec).restoreTrail(kind.Instance)
@@ -223,8 +230,14 @@ func restoreDeviation(d *statev1.DeviationRecord) *deviation {
 	}
 }
 
-func restoreInstance(r *statev1.InstanceRecord) *record {
-	rec := &record{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), window: requests.Window{EvictedThrough: r.GetEvictedThrough()}, lost: r.GetLost()}
+// restoreInstance overwrites the lists of spare, unless that is nil.
+func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
+	rec := &record{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), lost: r.GetLost()}
+	steps := history{first: r.GetFirstKept()}
+	if spare != nil {
+		rec.window, steps.steps = spare.window.Recycled(), spare.live.history.steps.Recycled()
+	}
+	rec.window.EvictedThrough = r.GetEvictedThrough()
 	if n := min(len(r.GetAheadTimes()), len(r.GetAheadHashes())); n > 0 {
 		ahead := make([]requests.Ahead, n)
 		for i := range ahead {
@@ -235,7 +248,7 @@ func restoreInstance(r *statev1.InstanceRecord) *record {
 	if r.GetLive() {
 		rec.live = &instance{
 			incarnation: r.GetIncarnation(), spec: rec.spec, meta: r.GetMeta(), createdAt: r.GetCreatedAt(),
-			seq: r.GetSeq(), state: r.GetState(), history: history{first: r.GetFirstKept()}, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
+			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
 			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(),
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/spexio/spex/internal/snaprecord"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -57,11 +58,11 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	}
 	var records uint64
 	var buf []byte
+	var length [binary.MaxVarintLen64]byte
 	err := v.records(func(r *statev1.Record) (err error) {
-		if buf, err = appendRecord(buf[:0], r); err != nil {
+		if buf, err = snaprecord.Append(buf[:0], r); err != nil {
 			return err
 		}
-		var length [binary.MaxVarintLen64]byte
 		n := binary.PutUvarint(length[:], uint64(len(buf)))
 		records++
 		for _, part := range [][]byte{length[:n], buf} {
@@ -99,14 +100,7 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 
 // Decode decodes a record and passes it to apply.
 func Decode(raw []byte, apply func(*statev1.Record) error) error {
-	rec, err := decodeRecord(raw)
-	if err != nil {
-		return err
-	}
-	if rec.GetKind() == nil {
-		return errors.New("this build does not know the kind of the record")
-	}
-	return apply(rec)
+	return new(snaprecord.Decoder).Decode(raw, apply)
 }
 
 // Read passes the encoded records of a snapshot to apply, which must not keep them. Then
@@ -135,14 +129,13 @@ func Read(r io.Reader, apply func(raw []byte) error) error {
 		if n > maxRecordBytes {
 			return fmt.Errorf("%w: record %d claims to have %d bytes, which is above the limit", ErrDamaged, records, n)
 		}
-		// The buffer grows with the bytes that are there, not with the length that the record claims.
-		buf.Reset()
-		if _, err := io.CopyN(&buf, in, int64(n)); err != nil {
+		raw, err := next(in, int(n), &buf)
+		if err != nil {
 			return fmt.Errorf("%w: truncated in record %d: %w", ErrDamaged, records, err)
 		}
 		_, _ = sum.Write(binary.AppendUvarint(length[:0], n))
-		_, _ = sum.Write(buf.Bytes())
-		if err := apply(buf.Bytes()); err != nil {
+		_, _ = sum.Write(raw)
+		if err := apply(raw); err != nil {
 			return fmt.Errorf("%w: record %d: %w", ErrDamaged, records, err)
 		}
 		records++
@@ -161,4 +154,17 @@ func Read(r io.Reader, apply func(raw []byte) error) error {
 		return fmt.Errorf("%w: bytes after the trailer", ErrDamaged)
 	}
 	return nil
+}
+
+// next returns the next n bytes, which are valid until in is read again. It uses large for those that do not fit into the buffer of in.
+func next(in *bufio.Reader, n int, large *bytes.Buffer) ([]byte, error) {
+	if n <= in.Size() {
+		raw, err := in.Peek(n)
+		_, _ = in.Discard(len(raw))
+		return raw, err
+	}
+	// The buffer grows with the bytes that are there, not with the length that the record claims.
+	large.Reset()
+	_, err := io.CopyN(large, in, int64(n))
+	return large.Bytes(), err
 }

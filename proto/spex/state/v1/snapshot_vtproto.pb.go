@@ -11,6 +11,7 @@ import (
 	v1 "github.com/spexio/spex/proto/spex/types/v1"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	io "io"
+	sync "sync"
 )
 
 const (
@@ -1158,6 +1159,57 @@ func (m *WindowRecord) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+var vtprotoPool_HistoryRecord = sync.Pool{
+	New: func() interface{} {
+		return &HistoryRecord{}
+	},
+}
+
+func (m *HistoryRecord) ResetVT() {
+	if m != nil {
+		for _, mm := range m.Steps {
+			mm.Reset()
+		}
+		f0 := m.Steps[:0]
+		m.Reset()
+		m.Steps = f0
+	}
+}
+func (m *HistoryRecord) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_HistoryRecord.Put(m)
+	}
+}
+func HistoryRecordFromVTPool() *HistoryRecord {
+	return vtprotoPool_HistoryRecord.Get().(*HistoryRecord)
+}
+
+var vtprotoPool_WindowRecord = sync.Pool{
+	New: func() interface{} {
+		return &WindowRecord{}
+	},
+}
+
+func (m *WindowRecord) ResetVT() {
+	if m != nil {
+		for _, mm := range m.Entries {
+			mm.Reset()
+		}
+		f0 := m.Entries[:0]
+		m.Reset()
+		m.Entries = f0
+	}
+}
+func (m *WindowRecord) ReturnToVTPool() {
+	if m != nil {
+		m.ResetVT()
+		vtprotoPool_WindowRecord.Put(m)
+	}
+}
+func WindowRecordFromVTPool() *WindowRecord {
+	return vtprotoPool_WindowRecord.Get().(*WindowRecord)
+}
 func (m *MetaEntry) SizeVT() (n int) {
 	if m == nil {
 		return 0
@@ -4236,7 +4288,14 @@ func (m *HistoryRecord) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Steps = append(m.Steps, &StepRecord{})
+			if len(m.Steps) == cap(m.Steps) {
+				m.Steps = append(m.Steps, &StepRecord{})
+			} else {
+				m.Steps = m.Steps[:len(m.Steps)+1]
+				if m.Steps[len(m.Steps)-1] == nil {
+					m.Steps[len(m.Steps)-1] = &StepRecord{}
+				}
+			}
 			if err := m.Steps[len(m.Steps)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
@@ -4608,7 +4667,14 @@ func (m *WindowRecord) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Entries = append(m.Entries, &SeenRecord{})
+			if len(m.Entries) == cap(m.Entries) {
+				m.Entries = append(m.Entries, &SeenRecord{})
+			} else {
+				m.Entries = m.Entries[:len(m.Entries)+1]
+				if m.Entries[len(m.Entries)-1] == nil {
+					m.Entries[len(m.Entries)-1] = &SeenRecord{}
+				}
+			}
 			if err := m.Entries[len(m.Entries)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
