@@ -41,6 +41,9 @@ func (jsonLines) pb() *runtime.JSONPb {
 
 // Marshal returns JSON that is harmless on a terminal, since people read answers with curl.
 func (m jsonLines) Marshal(v any) ([]byte, error) {
+	if out := usualStepJSON(v); out != nil {
+		return out, nil
+	}
 	out, err := m.pb().Marshal(v)
 	return termtext.JSON(out), err
 }
