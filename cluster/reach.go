@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -47,28 +46,27 @@ type probe struct {
 	cut error
 }
 
-// cutOffError is the cause that ends the context of a request because this node is cut off.
-type cutOffError struct{ error }
-
-// watch returns a context that ends when reach finds that this node is cut off from the
-// group. stop ends the context too, and waits for the goroutine that watch started.
-func (r *reach) watch(ctx context.Context, group uint32) (watched context.Context, stop func()) {
-	watched, end := context.WithCancelCause(ctx)
+// watch calls cancel, which must end ctx, when reach finds that this node is cut off from the group. stop calls it too, waits
+// for the goroutine that watch started, and returns how the node is cut off if that has ended ctx. It may be called again.
+func (r *reach) watch(ctx context.Context, cancel context.CancelFunc, group uint32) (stop func() (cut error)) {
 	wait := r.tenths(firstProbe)
 	if r.lastCutOff(group) != nil {
 		wait = 0
 	}
+	var cut error
 	unwatch := r.node.cfg.background.watch(wait, func() {
-		for watched.Err() == nil {
-			if cut := r.cutOff(watched, group); cut != nil {
-				end(cutOffError{cut})
+		for ctx.Err() == nil {
+			if found := r.cutOff(ctx, group); found != nil && ctx.Err() == nil {
+				cut = found
+				cancel()
 			}
-			_ = sleep(watched, r.tenths(probePatience))
+			_ = sleep(ctx, r.tenths(probePatience))
 		}
 	})
-	return watched, func() {
-		end(nil)
+	return func() error {
+		cancel()
 		unwatch()
+		return cut
 	}
 }
 
@@ -219,14 +217,4 @@ func (r *reach) voters(group uint32) (ids []string, name string) {
 		}
 	}
 	return placed, name
-}
-
-// cutOffBy returns the error that describes how this node is cut off, if watch ended ctx
-// because of that. Otherwise it returns nil.
-func cutOffBy(ctx context.Context) error {
-	var cut cutOffError
-	if errors.As(context.Cause(ctx), &cut) {
-		return cut.error
-	}
-	return nil
 }

@@ -23,6 +23,8 @@ type opened struct{ slot *slot }
 // records has the record of every identifier, in the order of the keys.
 type records struct {
 	tree *btree.BTreeG[*slot]
+	// open has slots of the tree whose records are in recent, to spare busy instances the search.
+	open map[Key]*slot
 	packer
 	// recent has the open records that may be packed, in the order in which they were opened.
 	recent []*opened
@@ -33,7 +35,7 @@ type records struct {
 }
 
 func newRecords() records {
-	return records{tree: newTree(func(a, b *slot) bool { return a.key.Compare(b.key) < 0 }), limit: maxOpen}
+	return records{tree: newTree(func(a, b *slot) bool { return a.key.Compare(b.key) < 0 }), open: map[Key]*slot{}, limit: maxOpen}
 }
 
 func (rs *records) len() int { return rs.tree.Len() }
@@ -41,6 +43,9 @@ func (rs *records) len() int { return rs.tree.Len() }
 // get returns the record of an identifier, nil if there is none. The caller may change the record only if it calls own
 // first.
 func (rs *records) get(key Key) *record {
+	if s := rs.open[key]; s != nil {
+		return s.open
+	}
 	if s, ok := rs.tree.Get(&slot{key: key}); ok {
 		return rs.of(s)
 	}
@@ -104,7 +109,7 @@ func (rs *records) put(r *record) (replaced SpecKey, ok bool) {
 		r.opened = &opened{}
 		rs.recent = append(rs.recent, r.opened)
 	}
-	r.opened.slot = r.slot
+	r.opened.slot, rs.open[r.key] = r.slot, r.slot
 	return replaced, ok
 }
 
@@ -122,6 +127,7 @@ func (rs *records) load(r *record) (replaced SpecKey, ok bool) {
 }
 
 func (rs *records) remove(r *record) bool {
+	delete(rs.open, r.key)
 	_, ok := rs.tree.Delete(r.slot)
 	return ok
 }
@@ -146,6 +152,7 @@ func (rs *records) packIdle(commands int) {
 				continue // the record was removed
 			}
 		}
+		delete(rs.open, r.key)
 		packed, ok := rs.pack(r)
 		switch {
 		case !ok:

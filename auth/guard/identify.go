@@ -42,12 +42,11 @@ func (InProcess) String() string { return "in-process" }
 
 // proofOf reads the proof and the address of a caller from the context of its call.
 func proofOf(ctx context.Context) (p proof, address string, err error) {
-	md, _ := metadata.FromIncomingContext(ctx)
 	certificate := ""
 	if from, ok := peer.FromContext(ctx); ok {
 		if _, inside := from.Addr.(InProcess); inside {
-			address = first(md, callctx.AddressHeader)
-			if certificate, err = url.PathUnescape(first(md, callctx.CertificateHeader)); err != nil {
+			address = first(ctx, callctx.AddressHeader)
+			if certificate, err = url.PathUnescape(first(ctx, callctx.CertificateHeader)); err != nil {
 				return p, address, err
 			}
 		} else if from.Addr != nil {
@@ -57,7 +56,7 @@ func proofOf(ctx context.Context) (p proof, address string, err error) {
 			certificate = CertificateName(&info.State)
 		}
 	}
-	lines := md.Get("authorization")
+	lines := metadata.ValueFromIncomingContext(ctx, "authorization")
 	if len(lines) == 0 {
 		if certificate != "" {
 			p.id = auth.CertificateID(certificate)
@@ -73,8 +72,8 @@ func proofOf(ctx context.Context) (p proof, address string, err error) {
 	return p, address, err
 }
 
-func first(md metadata.MD, key string) string {
-	if v := md.Get(key); len(v) > 0 {
+func first(ctx context.Context, key string) string {
+	if v := metadata.ValueFromIncomingContext(ctx, key); len(v) > 0 {
 		return v[0]
 	}
 	return ""

@@ -57,18 +57,23 @@ func (s *Step) Key() fsm.Key {
 }
 
 // Result returns the outcome as a message.
-func (s *Step) Result() *spexv1.TransitionResult {
-	if s.Err != nil { // the id may be what is wrong
-		return &spexv1.TransitionResult{RequestId: strings.ToValidUTF8(s.Request.GetRequestId(), "\uFFFD"), Outcome: &spexv1.TransitionResult_Error{Error: s.Err}}
-	}
-	return &spexv1.TransitionResult{RequestId: s.Request.GetRequestId(), Outcome: &spexv1.TransitionResult_Response{Response: s.Response}}
-}
+func (s *Step) Result() *spexv1.TransitionResult { return Results([]*Step{s})[0] }
 
 // Results returns the Result of each step.
 func Results(steps []*Step) []*spexv1.TransitionResult {
 	results := make([]*spexv1.TransitionResult, len(steps))
+	block := make([]struct {
+		result   spexv1.TransitionResult
+		response spexv1.TransitionResult_Response
+	}, len(steps))
 	for i, s := range steps {
-		results[i] = s.Result()
+		r, response := &block[i].result, &block[i].response
+		results[i], r.RequestId = r, s.Request.GetRequestId()
+		if s.Err != nil { // the id may be what is wrong
+			r.RequestId, r.Outcome = strings.ToValidUTF8(r.RequestId, "\uFFFD"), &spexv1.TransitionResult_Error{Error: s.Err}
+		} else {
+			response.Response, r.Outcome = s.Response, response
+		}
 	}
 	return results
 }
