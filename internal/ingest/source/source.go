@@ -4,6 +4,7 @@ package source
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"strconv"
 	"time"
@@ -30,6 +31,11 @@ type Options struct {
 	ReadOnly bool
 	// Getenv reads the variables that hold secrets.
 	Getenv func(name string) string
+	// Stdin is the standard input of the command.
+	Stdin io.Reader
+	// Destination names the cluster and namespace that the steps go to. It may be called once
+	// Read has begun, and is nil with ReadOnly.
+	Destination func() string
 	// Log takes what an operator should know. It must get no secret.
 	Log *slog.Logger
 }

@@ -1,0 +1,174 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/spf13/cobra"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/server/metrics"
+)
+
+type ingestOptions struct {
+	dryRun          bool
+	failOnDeviation bool
+	metricsListen   string
+	log             logOptions
+}
+
+func newIngestCommand(a *cli.App) *cobra.Command {
+	var o ingestOptions
+	cmd := &cobra.Command{
+		Use:   "ingest MAPPING",
+		Short: "Check a system by its database, topics or logs, without changing its code",
+		Long: `Read records from PostgreSQL, Kafka or JSON Lines, and report them to Spex as steps.
+MAPPING is a YAML file that names the source, and says which steps a record is:
+
+  name: jobs
+  source:
+    jsonl: {file: jobs.log, follow: true}
+  steps:
+    - spec: job
+      id: e.job_id
+      state: e.status
+
+Entities that are already under way are adopted. A record that is read twice counts once,
+so the command can be stopped, killed and started again at any time. It waits while Spex
+or the source is away, or a specification is missing.
+
+It runs until the input ends or it is interrupted, and then prints a summary. The exit
+status is 0 if every step that was read is stored. docs/ingest.md describes mappings.`,
+		Example: `  spex ingest jobs.yaml --dry-run
+  spex ingest jobs.yaml --metrics-listen 127.0.0.1:7310`,
+		Args: cli.ExactArgs("MAPPING"),
+		RunE: func(c *cobra.Command, args []string) error { return runIngest(c.Context(), a, args[0], o) },
+	}
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no server, and confirm nothing to the source")
+	cmd.Flags().BoolVar(&o.failOnDeviation, "fail-on-deviation", false, "exit with status 1 if a step of this run is forbidden or unclear")
+	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
+	o.log.flags(cmd)
+	return cmd
+}
+
+// readMapping reads a mapping file. Standard input is left to the records.
+func readMapping(_ *cli.App, path string) (*mapping.Mapping, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, mapping.MaxBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	return mapping.Parse(path, text)
+}
+
+// pipelineOptions returns what every run of a mapping has.
+func pipelineOptions(a *cli.App, m *mapping.Mapping, l logOptions) (ingest.Options, error) {
+	stderr := a.Stderr
+	if a.StderrTTY && a.Env("TERM") != "dumb" {
+		stderr = overProgress{stderr}
+	}
+	logger, err := l.logger(stderr)
+	return ingest.Options{Mapping: m, Getenv: a.Env, Stdin: a.Stdin, Log: logger, Describe: a.Describe, Namespace: a.Namespace()}, err
+}
+
+// overProgress writes lines in the place of the progress line of a terminal.
+type overProgress struct{ io.Writer }
+
+func (w overProgress) Write(line []byte) (int, error) {
+	_, err := w.Writer.Write(append([]byte("\r\x1b[K"), line...))
+	return len(line), err
+}
+
+func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) error {
+	if o.dryRun && o.failOnDeviation {
+		return cli.Usagef("--dry-run judges nothing: leave out --fail-on-deviation")
+	}
+	m, err := readMapping(a, path)
+	if err != nil {
+		return err
+	}
+	options, err := pipelineOptions(a, m, o.log)
+	if err != nil {
+		return err
+	}
+	if o.dryRun {
+		options.Look = stepPrinter(a)
+		counts, err := runPipeline(ctx, a, options, o.metricsListen, !a.StdoutTTY)
+		if err == nil {
+			a.Notef("%s; nothing was sent", describeRecords(counts))
+		}
+		return err
+	}
+	return a.WithQuietClient(ctx, max(a.Options.Timeout/3, cli.MinAttempt), func(c *client.Client) error {
+		options.Cluster = c
+		counts, err := runPipeline(ctx, a, options, o.metricsListen, true)
+		if err != nil && counts.Records == 0 {
+			return err
+		}
+		summary := ingestToJSON(m.Name, counts)
+		if err := errors.Join(err, a.Emit(summary, summary.draw)); err != nil {
+			return err
+		}
+		if o.failOnDeviation && counts.Deviations() > 0 {
+			return cli.AnswerNo("%s", cli.Plural(counts.Deviations(), "deviation"))
+		}
+		return nil
+	})
+}
+
+// runPipeline runs a mapping, with a listener for monitors unless listen is empty.
+func runPipeline(ctx context.Context, a *cli.App, o ingest.Options, listen string, progress bool) (ingest.Counts, error) {
+	p, err := ingest.New(o)
+	if err != nil {
+		return ingest.Counts{}, err
+	}
+	if listen != "" {
+		stop, err := serveMonitors(p, listen, o.Log)
+		if err != nil {
+			return ingest.Counts{}, err
+		}
+		defer stop()
+	}
+	if progress {
+		defer a.StartProgress(func() string { return ingestProgress(p.Counts()) }).Stop()
+	}
+	err = p.Run(ctx)
+	return p.Counts(), err
+}
+
+func serveMonitors(p *ingest.Pipeline, address string, log *slog.Logger) (stop func(), err error) {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("--metrics-listen: %w", err)
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(p.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	server := &http.Server{
+		Handler:           metrics.NewHandler(metrics.HandlerOptions{Gatherer: registry, Ready: p.Ready, Logger: log}),
+		ReadHeaderTimeout: 10 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 5 * time.Minute,
+	}
+	log.Info("serving metrics", "address", listener.Addr().String())
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(listener) }) // it ends with Close
+	return func() {
+		_ = server.Close()
+		serving.Wait()
+	}, nil
+}

@@ -1,0 +1,217 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/ingest/source"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// ingestJSON is the summary of a run of a mapping.
+type ingestJSON struct {
+	// Mapping is its name.
+	Mapping string `json:"mapping"`
+	// Records is the number of records that were read.
+	Records int64 `json:"records"`
+	// Unmatched counts the records that no step of the mapping matched.
+	Unmatched int64 `json:"unmatched"`
+	// Bad counts the records that could not be read or mapped.
+	Bad int64 `json:"bad"`
+	// Steps is the number of steps of the other records.
+	Steps int64 `json:"steps"`
+	// Refused counts the steps that Spex refused.
+	Refused int64 `json:"refused"`
+	// Waiting counts the steps that had no answer when the run ended.
+	Waiting int64 `json:"waiting"`
+	// Effects counts the other steps: step, began, adopted, resynced, unchanged, already_read, unknown and forgotten.
+	Effects map[string]int64 `json:"effects"`
+	// Conformance counts the steps that the run added to histories: ok, new, pending, unclear and forbidden.
+	Conformance map[string]int64 `json:"conformance"`
+	// Deviations is the sum of unclear and forbidden.
+	Deviations int64 `json:"deviations"`
+	// Gaps is how often the source had lost records before they were read.
+	Gaps int `json:"gaps"`
+}
+
+func ingestToJSON(name string, c ingest.Counts) ingestJSON {
+	out := ingestJSON{
+		Mapping: name, Records: c.Records, Unmatched: c.Unmatched, Bad: c.Bad, Steps: c.Steps, Refused: c.Refused, Waiting: c.Waiting,
+		Effects: map[string]int64{}, Conformance: map[string]int64{}, Deviations: c.Deviations(), Gaps: c.Source.Gaps,
+	}
+	for i, effect := range ingest.Effects {
+		out.Effects[effect] = c.Effects[i]
+	}
+	for _, conformance := range ingest.Conformances {
+		out.Conformance[conformance] = c.Conformance[conformance]
+	}
+	return out
+}
+
+// tallies lists the numbers that are not 0, each before its words.
+type tallies []string
+
+func (t *tallies) add(n int64, words string) {
+	if n > 0 {
+		*t = append(*t, fmt.Sprintf("%d %s", n, words))
+	}
+}
+
+// after returns the total, and the list in brackets.
+func (t tallies) after(total any) string {
+	if len(t) == 0 {
+		return fmt.Sprint(total)
+	}
+	return fmt.Sprintf("%v (%s)", total, strings.Join(t, ", "))
+}
+
+var effectWords = map[string]string{"step": "taken", "already_read": "already read", "unknown": "of unknown instances"}
+
+func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
+	var records, steps, verdicts tallies
+	records.add(s.Unmatched, "without a step")
+	records.add(s.Bad, "bad")
+	for _, effect := range ingest.Effects {
+		steps.add(s.Effects[effect], cmp.Or(effectWords[effect], effect))
+	}
+	steps.add(s.Refused, "refused")
+	steps.add(s.Waiting, "without an answer")
+	for _, conformance := range ingest.Conformances {
+		verdicts.add(s.Conformance[conformance], conformance)
+	}
+	var l cli.Pairs
+	l.Add("records", records.after(s.Records))
+	l.Add("steps", steps.after(s.Steps))
+	l.Add("verdicts", cmp.Or(strings.Join(verdicts, ", "), "none"))
+	if s.Gaps > 0 {
+		l.Add("gaps", cli.Cell{Text: fmt.Sprintf("%d: the source had lost records, see the log", s.Gaps), Style: cli.Warn})
+	}
+	if s.Deviations > 0 {
+		l.Add("deviations", cli.Cell{Text: fmt.Sprintf("%d: see 'spex deviations'", s.Deviations), Style: cli.Bad})
+	} else {
+		l.Add("deviations", "0")
+	}
+	l.Write(w, p)
+}
+
+func describeRecords(c ingest.Counts) string {
+	var records tallies
+	records.add(c.Unmatched, "without a step")
+	records.add(c.Bad, "bad")
+	return records.after(cli.Plural(c.Records, "record")) + ", " + cli.Plural(c.Steps, "step")
+}
+
+func ingestProgress(c ingest.Counts) string {
+	line := describeRecords(c)
+	if c.Deviations() > 0 {
+		line += ", " + cli.Plural(c.Deviations(), "deviation")
+	}
+	switch s := c.Source; {
+	case c.WaitsFor != "":
+		line += "; waiting for Spex"
+	case s.Err != nil:
+		line += "; waiting for the source"
+	case s.Standby:
+		line += "; standing by"
+	case s.Lag > 0:
+		line += fmt.Sprintf("; %d %s to go", s.Lag, s.LagUnit)
+	}
+	return line
+}
+
+// mappedStepJSON is a step that a mapping makes of a record.
+type mappedStepJSON struct {
+	// Place is where the record is.
+	Place string `json:"place"`
+	Spec  string `json:"spec"`
+	ID    string `json:"id"`
+	// Kind is step, begins, snapshot, resync or forget.
+	Kind string `json:"kind"`
+	// From, Action and State are empty if the record does not name them.
+	From   string `json:"from"`
+	Action string `json:"action"`
+	State  string `json:"state"`
+	// Time is the event time.
+	Time *time.Time `json:"time"`
+	// RequestID is empty unless the event has an id.
+	RequestID string `json:"request_id"`
+	// After has the request ids that the step follows from.
+	After []string          `json:"after"`
+	Data  map[string]string `json:"data"`
+	Meta  map[string]string `json:"meta"`
+}
+
+func mappedStepToJSON(at source.Place, step *spexv1.TransitionRequest) mappedStepJSON {
+	out := mappedStepJSON{
+		Place: at.String(), Spec: step.Spec, ID: step.Id, Kind: "step", From: step.FromState, Action: step.Action, State: step.ToState,
+		RequestID: step.RequestId, After: append([]string{}, step.After...), Data: map[string]string{}, Meta: map[string]string{},
+	}
+	maps.Copy(out.Data, step.Data)
+	maps.Copy(out.Meta, step.Meta)
+	if step.EventTime != nil {
+		out.Time = new(step.EventTime.AsTime())
+	}
+	switch {
+	case step.Begins:
+		out.Kind = "begins"
+	case step.Snapshot:
+		out.Kind = "snapshot"
+	case step.Resync:
+		out.Kind = "resync"
+	case step.Forget:
+		out.Kind = "forget"
+	}
+	return out
+}
+
+// stepPrinter returns the function that prints the steps of a dry run, each at once.
+func stepPrinter(a *cli.App) func(source.Place, *spexv1.TransitionRequest) error {
+	return func(at source.Place, step *spexv1.TransitionRequest) error {
+		s := mappedStepToJSON(at, step)
+		if a.Options.Output == cli.OutputJSON {
+			return cli.WriteJSONLine(a.Stdout, s)
+		}
+		return a.EmitText(func(w io.Writer, _ cli.Painter) {
+			cli.Printf(w, "%s: %s %s: %s\n", s.Place, s.Spec, s.ID, s.describe())
+		})
+	}
+}
+
+func (s mappedStepJSON) describe() string {
+	var words []string
+	add := func(prefix, value string) {
+		if value != "" {
+			words = append(words, prefix+value)
+		}
+	}
+	if s.Kind != "step" {
+		add("", s.Kind)
+	}
+	add("", s.From)
+	if s.Action != "" {
+		add("", "--["+s.Action+"]->")
+		add("", s.State)
+	} else {
+		add("-> ", s.State)
+	}
+	if s.Time != nil {
+		add("time=", cli.ShowTime(*s.Time))
+	}
+	add("request_id=", s.RequestID)
+	add("after=", strings.Join(slices.DeleteFunc(s.After, func(id string) bool { return id == client.Begin }), ","))
+	for _, name := range slices.Sorted(maps.Keys(s.Data)) {
+		add("data.", fmt.Sprintf("%s=%q", name, s.Data[name]))
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Meta)) {
+		add("meta.", fmt.Sprintf("%s=%q", name, s.Meta[name]))
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,188 @@
+// Package jsonl is the source of spex ingest for JSON Lines: standard input or a file to its end, or
+// a file that is followed across its rotations.
+package jsonl
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/jsonrecords"
+	"github.com/spexio/spex/internal/textin"
+)
+
+// MaxLineBytes is the highest Config.MaxLineBytes.
+const MaxLineBytes = 64 << 20
+
+// Config is the key jsonl of a mapping.
+type Config struct {
+	// File is a path, or "-" for standard input.
+	File string `yaml:"file"`
+	// Follow waits for more lines, also in the files that take the place of File.
+	Follow bool `yaml:"follow"`
+	// Rotated is a pattern for the former files, if they are not next to File with a number or date in their names.
+	Rotated string `yaml:"rotated"`
+	// MaxLineBytes is the size above which a line is a bad record. 0 means jsonrecords.DefaultMaxBytes.
+	MaxLineBytes int `yaml:"max_line_bytes"`
+	// StateDir keeps what tells inputs apart, and how far File is stored. The default is below the user's home.
+	StateDir string `yaml:"state_dir"`
+}
+
+// reader is the source.
+type reader struct {
+	Config
+	source.Options
+}
+
+// New checks the configuration. It opens nothing.
+func New(c Config, o source.Options) (source.Source, error) {
+	_, badPattern := filepath.Match(c.Rotated, "")
+	switch {
+	case c.File == "":
+		return nil, errors.New(`jsonl has no file: give a path, or "-" for standard input`)
+	case c.Follow && c.File == "-":
+		return nil, errors.New("standard input is read until it is closed: leave out follow")
+	case c.Rotated != "" && !c.Follow:
+		return nil, errors.New("rotated is for a file that is followed: add follow: true")
+	case badPattern != nil:
+		return nil, fmt.Errorf("rotated: %w", badPattern)
+	case c.MaxLineBytes < 0 || c.MaxLineBytes > MaxLineBytes:
+		return nil, fmt.Errorf("max_line_bytes is %d, and must be 1 to %d", c.MaxLineBytes, MaxLineBytes)
+	}
+	c.MaxLineBytes = cmp.Or(c.MaxLineBytes, jsonrecords.DefaultMaxBytes)
+	return &reader{c, o}, nil
+}
+
+// Read implements source.Source.
+func (r *reader) Read(ctx context.Context, sink source.Sink) error {
+	dir, err := r.stateDir()
+	if err != nil {
+		return err
+	}
+	ids := &identities{dir: dir, log: r.Log}
+	defer ids.close()
+	if r.Follow {
+		return follow(ctx, r, ids, sink)
+	}
+	return r.readOnce(ctx, ids, sink)
+}
+
+// stateDir creates the directory of the mapping. It returns "" if the run must do without one.
+func (r *reader) stateDir() (string, error) {
+	if r.ReadOnly {
+		return "", nil
+	}
+	base := r.StateDir
+	if home := r.Getenv("HOME"); base == "" && home != "" {
+		base = filepath.Join(cmp.Or(r.Getenv("XDG_STATE_HOME"), filepath.Join(home, ".local", "state")), "spex", "ingest")
+	} else if other := cmp.Or(r.Getenv("XDG_STATE_HOME"), r.Getenv("LOCALAPPDATA")); base == "" && other != "" {
+		base = filepath.Join(other, "spex", "ingest")
+	}
+	err := errors.New("there is no home directory")
+	if base != "" {
+		err = os.MkdirAll(filepath.Join(base, r.Name), 0o700)
+	}
+	switch {
+	case err == nil:
+		return filepath.Join(base, r.Name), nil
+	case r.StateDir != "":
+		return "", fmt.Errorf("state_dir: %w", err)
+	}
+	r.Log.Warn("without a state directory, inputs with the same first record are taken for one, and files that are rotated between two runs are missed: set state_dir", "error", err)
+	return "", nil
+}
+
+// readOnce reads the input to its end.
+func (r *reader) readOnce(ctx context.Context, ids *identities, sink source.Sink) error {
+	name, size := r.File, int64(0)
+	if name == "-" {
+		name = "stdin"
+	} else if info, err := os.Stat(name); err != nil {
+		return err
+	} else {
+		size = info.Size()
+	}
+	sink.Report(source.Status{})
+	// The end of ctx cannot interrupt the read of a pipe or a terminal, so that is left to a goroutine.
+	pipe, filler := io.Pipe()
+	defer pipe.Close()
+	defer context.AfterFunc(ctx, func() { filler.CloseWithError(ctx.Err()) })()
+	go func() { filler.CloseWithError(r.copyTo(filler)) }()
+	var used, stored atomic.Int64
+	in, err := decoded(readerFunc(func(p []byte) (int, error) {
+		ids.flush()
+		at := used.Load()
+		sink.Mark(func() { stored.Store(at) })
+		if size > 0 {
+			sink.Report(source.Status{Lag: max(size-stored.Load(), 0), LagUnit: source.Bytes})
+		}
+		n, err := pipe.Read(p)
+		used.Add(int64(n))
+		return n, err
+	}))
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	records, prefix := jsonrecords.NewReader(in, jsonrecords.Options{MaxBytes: r.MaxLineBytes}), name+":"
+	for {
+		rec, err := records.Next()
+		bad, isBad := errors.AsType[*jsonrecords.Error](err)
+		switch {
+		case err == io.EOF:
+			return nil
+		case err != nil && (!isBad || bad.Fatal):
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		if err := sink.Put(ctx, ids.record(rec.Value, bad, source.Place{Prefix: prefix, Number: int64(rec.Line)})); err != nil {
+			return err
+		}
+	}
+}
+
+func (r *reader) copyTo(w io.Writer) error {
+	in := r.Stdin
+	if r.File != "-" {
+		f, err := os.Open(r.File) // a named pipe blocks here
+		if err != nil {
+			return errors.Unwrap(err)
+		}
+		defer f.Close()
+		in = f
+	}
+	_, err := io.Copy(w, in)
+	if failure, ok := errors.AsType[*fs.PathError](err); ok {
+		return failure.Err
+	}
+	return err
+}
+
+var gzipMagic = []byte{0x1f, 0x8b}
+
+// decoded unpacks gzip, and converts UTF-16, which is what PowerShell writes.
+func decoded(raw io.Reader) (io.Reader, error) {
+	in := bufio.NewReader(raw)
+	start, err := in.Peek(2)
+	switch {
+	case err != nil && err != io.EOF:
+		return nil, err
+	case bytes.Equal(start, gzipMagic):
+		return gzip.NewReader(in)
+	case string(start) == "\xff\xfe", string(start) == "\xfe\xff":
+		return textin.NewReader(in)
+	}
+	return in, nil
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }

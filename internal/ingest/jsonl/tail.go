@@ -1,0 +1,132 @@
+package jsonl
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spexio/spex/internal/jsonrecords"
+)
+
+// linger is how long a rotated file must have been quiet before it is left: of several writers, some reopen the log later than others.
+const linger = time.Second
+
+// tail reads one file of a log as it grows.
+type tail struct {
+	*logFile
+	// offset is that of the next byte.
+	offset int64
+	// resumed is set if the file has the cursor, and offset began there.
+	resumed bool
+	// next is the file after this one, once there is one.
+	next *tail
+
+	// unpacked is the text of a packed file.
+	unpacked io.Reader
+	// edge has the last bytes before offset, and partial those after the last line end, up to maxLine.
+	edge, partial []byte
+	maxLine       int
+	// modified is the time of the file at the last read that found bytes, and quietSince when that was.
+	modified, quietSince time.Time
+	// rest is set once the file has ended. It has what the next file begins with of the last line.
+	rest io.Reader
+}
+
+func (t *tail) start(maxLine int) (err error) {
+	t.maxLine, t.modified = maxLine, t.ModTime()
+	switch {
+	case t.packed():
+		t.unpacked, err = t.from(t.offset)
+	case t.offset > 0:
+		t.edge = make([]byte, min(t.offset, edgeBytes))
+		if _, err = t.ReadAt(t.edge, t.offset-int64(len(t.edge))); err == io.EOF {
+			err = errMoved
+		}
+	case t.head[0] == 0:
+		// After a truncation, a writer without O_APPEND goes on where it was, and leaves a hole before that.
+		text, _ := t.from(0)
+		in := bufio.NewReader(text)
+		for b, err := in.ReadByte(); err == nil && b == 0; b, err = in.ReadByte() {
+			t.offset++
+		}
+	}
+	return err
+}
+
+// read returns no bytes and no error while the file has no more, and errMoved if it was truncated, even if it has grown since.
+func (t *tail) read(p []byte) (n int, err error) {
+	switch {
+	case t.rest != nil:
+		return t.rest.Read(p)
+	case t.unpacked != nil:
+		if n, err = t.unpacked.Read(p); err != nil && err != io.EOF {
+			return 0, fmt.Errorf("%s: %w", t.path, err)
+		}
+	default:
+		if n, err = t.ReadAt(p, t.offset); err != nil && err != io.EOF {
+			return 0, err
+		}
+		if err := t.checkSame(n > 0); err != nil {
+			return 0, err
+		}
+	}
+	if n > 0 {
+		t.took(p[:n])
+	}
+	return n, nil
+}
+
+// checkSame comes after the read that it vouches for.
+func (t *tail) checkSame(grown bool) error {
+	info, err := t.Stat()
+	if err != nil {
+		return err
+	}
+	same, err := t.has(t.head, 0)
+	if same && err == nil {
+		same, err = t.has(t.edge, t.offset-int64(len(t.edge)))
+	}
+	if err == nil && !same {
+		return errMoved
+	}
+	if grown {
+		t.modified = info.ModTime()
+	}
+	return err
+}
+
+func (t *tail) took(p []byte) {
+	t.offset, t.quietSince = t.offset+int64(len(p)), time.Now()
+	t.edge = append(t.edge, p[max(len(p)-edgeBytes, 0):]...)
+	t.edge = t.edge[max(len(t.edge)-edgeBytes, 0):]
+	if i := bytes.LastIndexByte(p, '\n'); i >= 0 {
+		t.partial, p = t.partial[:0], p[i+1:]
+	}
+	if len(t.partial) <= t.maxLine {
+		t.partial = append(t.partial, p...)
+	}
+}
+
+// settled reports whether no more lines are to be expected in a file that has a successor.
+func (t *tail) settled() bool {
+	return time.Since(t.quietSince) >= linger || time.Since(t.next.ModTime()) >= linger && time.Since(t.modified) >= linger
+}
+
+// end makes read return io.EOF. A writer with a buffer may have had only a part of a line in the file when it was copied
+// and truncated. Then the rest of that line is taken from the next file.
+func (t *tail) end() {
+	t.rest = bytes.NewReader(nil)
+	if len(t.partial) == 0 {
+		return
+	}
+	text, err := t.next.from(0)
+	if err != nil {
+		return
+	}
+	line, _ := bufio.NewReader(io.LimitReader(text, int64(t.maxLine))).ReadBytes('\n')
+	if _, err := jsonrecords.Parse(string(t.partial) + string(line)); err == nil {
+		t.rest, t.next.offset = bytes.NewReader(line), int64(len(line))
+	}
+}

@@ -1,0 +1,190 @@
+package mapping
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/internal/ingest/expr"
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/jsonrecords"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// A Mapper applies a mapping to the records of one run, and keeps track of the parts that found
+// nothing. It is not for concurrent use.
+type Mapper struct {
+	m *Mapping
+	// record, steps and err belong to the present call of Map.
+	record expr.Record
+	steps  []*spexv1.TransitionRequest
+	err    error
+	// stream is that of the last record, and source its name in a position.
+	stream, source string
+	usage
+}
+
+// NewMapper returns a Mapper that has seen no record.
+func (m *Mapping) NewMapper() *Mapper {
+	return &Mapper{m: m, usage: usage{matched: make([]bool, len(m.Steps)), lacks: make([]error, len(m.Steps)), valued: map[*expression]bool{}}}
+}
+
+// SourceOf returns the name that a stream has in positions.
+func (m *Mapping) SourceOf(stream string) string { return m.Name + "/" + stream }
+
+var before = jsonrecords.PathOf("before")
+
+// Map returns a step for each element of steps that matches the record. If one of them fails, the
+// record has no steps. The slice is valid until the next call; the steps share memory with the record.
+func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
+	if r.Err != nil {
+		return nil, r.Err
+	}
+	if r.Kind == source.Delete && p.m.OnDelete.Skip || r.Kind == source.Snapshot && p.m.Unknown == Skip {
+		return nil, nil
+	}
+	p.record, p.steps, p.err = expr.Record{JSON: jsonrecords.Value(r.JSON)}, p.steps[:0], nil
+	if r.Kind == source.Delete {
+		// The expressions name e.after, and of two equal keys the first counts.
+		p.record.JSON = `{"after":` + cmp.Or(p.record.JSON.Get(before), "null") + "," + p.record.JSON[1:]
+	}
+	p.noteRecord(p.record.JSON)
+	for i, s := range p.m.Steps {
+		if step := p.step(i, s, r); step != nil && p.err == nil {
+			p.identify(step, i, s, r)
+			p.steps = append(p.steps, step)
+		}
+		if p.err != nil {
+			return nil, p.err
+		}
+	}
+	return p.steps, nil
+}
+
+// step returns nil if s does not match the record.
+func (p *Mapper) step(i int, s *Step, r *source.Record) *spexv1.TransitionRequest {
+	matches, lacks := p.holds(s.when, true)
+	if lacks != nil && r.Kind == source.Delete {
+		// A deleted row may have only its key. If its instance is not of this step, Spex does not know it.
+		_, err := s.id.Text(&p.record)
+		matches = err == nil
+	}
+	if !matches {
+		p.lacks[i] = cmp.Or(p.lacks[i], lacks)
+		return nil
+	}
+	p.matched[i] = true
+	step := &spexv1.TransitionRequest{Spec: s.Spec, Id: p.name(s.id, spec.CheckIdentifier)}
+	switch r.Kind {
+	case source.Change:
+		p.change(step, s)
+	case source.Delete:
+		if slices.ContainsFunc(p.steps, func(other *spexv1.TransitionRequest) bool { return other.Id == step.Id && other.Spec == s.Spec }) {
+			return nil
+		}
+		step.Action, step.ToState, step.SkipUnknown = p.m.OnDelete.Action, p.m.OnDelete.State, true
+		step.Forget = p.m.OnDelete == OnDelete{}
+	default:
+		if s.state == nil {
+			return nil
+		}
+		step.ToState, step.Meta = p.name(s.state, spec.CheckState), p.fields(s.meta, spec.CheckMeta)
+		step.Snapshot, step.Resync = r.Kind == source.Snapshot, r.Kind == source.Resync
+	}
+	if at := p.eventTime(s, r); !at.IsZero() {
+		step.EventTime = timestamppb.New(at)
+	}
+	return step
+}
+
+func (p *Mapper) change(step *spexv1.TransitionRequest, s *Step) {
+	step.Action, step.ToState = p.name(s.action, spec.CheckAction), p.name(s.state, spec.CheckState)
+	step.Data, step.Meta = p.fields(s.data, spec.CheckData), p.fields(s.meta, spec.CheckMeta)
+	var lacks error
+	step.Begins, lacks = p.holds(s.begins, false)
+	p.noteValue(s.begins, lacks == nil)
+	if step.Begins {
+		return
+	}
+	if from, _ := p.optional(s.from); from != "" {
+		step.FromState = from
+		p.check(s.from, spec.CheckState("the value", from))
+	}
+	if s.after != nil {
+		events, err := s.after.Texts(&p.record)
+		if p.present(s.after, err) {
+			for _, event := range events {
+				if event != "" {
+					step.After = append(step.After, p.requestID(event))
+				}
+			}
+		}
+	}
+	switch p.m.Unknown {
+	case Adopt:
+		step.Adopt = true
+	case Skip:
+		step.SkipUnknown = true
+	case Hold:
+		step.After = append(step.After, spec.Initialisation)
+	}
+}
+
+func (p *Mapper) eventTime(s *Step, r *source.Record) time.Time {
+	if s.time == nil || r.Kind != source.Change { // the time in a row is that of its last change
+		return r.Time
+	}
+	text := p.required(s.time)
+	if p.err != nil {
+		return time.Time{}
+	}
+	at, err := parseTime(text)
+	p.check(s.time, err)
+	return at
+}
+
+// identify gives a step what makes it count once.
+func (p *Mapper) identify(step *spexv1.TransitionRequest, i int, s *Step, r *source.Record) {
+	if s.position != nil && r.Kind == source.Change {
+		text := p.required(s.position)
+		n, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			p.check(s.position, fmt.Errorf("%.40q is no whole number from 0 to 2^64-1", text))
+		}
+		step.Position = &typesv1.Position{Source: p.m.Name, Major: n, Minor: uint64(i)}
+	} else if at := r.Position; at.Stream != "" {
+		if at.Stream != p.stream {
+			p.stream, p.source = at.Stream, p.m.SourceOf(at.Stream)
+		}
+		step.Position = &typesv1.Position{Source: p.source, Major: at.Offset, Minor: at.Index<<8 | uint64(i), Global: true}
+	}
+	event := r.EventID
+	if s.eventID != nil && r.Kind == source.Change {
+		if event = p.required(s.eventID); event == "" {
+			p.check(s.eventID, errEmpty)
+		}
+	}
+	if event == "" {
+		return
+	}
+	// Request ids belong to an instance. Its first step of a record has the id that after names.
+	if slices.ContainsFunc(p.steps, func(other *spexv1.TransitionRequest) bool { return other.Id == step.Id }) {
+		event += "\x00" + strconv.Itoa(i)
+	}
+	step.RequestId = p.requestID(event)
+}
+
+// requestID keeps the id of an event readable where it can.
+func (p *Mapper) requestID(event string) string {
+	if id := p.m.Name + ":" + event; spec.CheckRequestID("", id) == nil {
+		return id
+	}
+	return fmt.Sprintf("%s#%x", p.m.Name, sha256.Sum256([]byte(event)))
+}

@@ -1,0 +1,91 @@
+// Package mapping reads the mapping file of spex ingest, and turns records into steps by it.
+package mapping
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/spexio/spex/internal/ingest/expr"
+)
+
+// MaxSteps bounds the steps of a mapping: their number is the last byte of a position.
+const MaxSteps = 256
+
+// A Mapping says where records come from, and which steps they are. It is not changed after Parse.
+type Mapping struct {
+	// Name is a part of positions and request ids: under another name, the same records count again.
+	Name    string
+	Source  Source
+	Steps   []*Step
+	Unknown Unknown
+	// OnDelete is what becomes of the record of a deleted entity.
+	OnDelete OnDelete
+	// StopOnBadRecord ends a run at the first record that cannot be mapped or that Spex refuses.
+	StopOnBadRecord bool
+
+	sourceAt Place
+}
+
+// Unknown is what becomes of a step whose instance Spex does not know.
+type Unknown string
+
+// The values of the key unknown.
+const (
+	Adopt Unknown = "adopt"
+	Skip  Unknown = "skip"
+	Hold  Unknown = "hold"
+)
+
+// OnDelete makes a deletion nothing, or a step with Action and State. The zero value forgets the instance.
+type OnDelete struct {
+	Skip          bool
+	Action, State string
+}
+
+// A Step is one element of the list steps. An expression is nil if its key is not given.
+type Step struct {
+	Place Place
+	Spec  string
+
+	when, begins                   *expression
+	id, state, action, from        *expression
+	time, eventID, position, after *expression
+	data, meta                     []*expression
+}
+
+// expression is the value of a key.
+type expression struct {
+	*expr.Expr
+	// key is that of the step, or with a name that of the map that has the name.
+	key, name string
+	place     Place
+}
+
+// label returns the key for a message: "id", "data.amount".
+func (x *expression) label() string {
+	if x.name != "" {
+		return x.key + "." + x.name
+	}
+	return x.key
+}
+
+// A Place is a line of a mapping file.
+type Place struct {
+	File string
+	Line int
+}
+
+// String returns file:line.
+func (p Place) String() string { return fmt.Sprintf("%s:%d", p.File, p.Line) }
+
+func (p Place) wrap(err error) error { return fmt.Errorf("%s: %w", p, err) }
+
+// Specs returns the names of the specifications, each once.
+func (m *Mapping) Specs() (names []string) {
+	for _, s := range m.Steps {
+		if !slices.Contains(names, s.Spec) {
+			names = append(names, s.Spec)
+		}
+	}
+	return names
+}

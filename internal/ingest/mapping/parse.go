@@ -1,0 +1,205 @@
+package mapping
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/spexio/spex/internal/ingest/expr"
+	"github.com/spexio/spex/internal/textin"
+	"github.com/spexio/spex/spec"
+)
+
+// MaxBytes bounds a mapping file.
+const MaxBytes = 1 << 20
+
+var (
+	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record"}
+	stepKeys    = []string{"spec", "when", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta"}
+	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
+)
+
+// Parse reads a mapping. What is wrong with it is a *spec.ParseError, which names file.
+func Parse(file string, text []byte) (*Mapping, error) {
+	p := parser{file}
+	if len(text) > MaxBytes {
+		return nil, p.fail(&yaml.Node{}, fmt.Sprintf("the file is larger than %d bytes", MaxBytes), "is it a mapping?")
+	}
+	in, err := textin.NewReader(bytes.NewReader(text))
+	if err == nil {
+		text, err = io.ReadAll(in)
+	}
+	if err != nil {
+		return nil, p.fail(&yaml.Node{}, err.Error(), "")
+	}
+	var document, second yaml.Node
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	if err := decoder.Decode(&document); err == io.EOF {
+		return nil, p.fail(&document, "the file is empty", "a mapping has name, source and steps")
+	} else if err != nil {
+		return nil, p.library(&yaml.Node{}, err, `this is not well-formed YAML; put single quotes around an expression that has ": " or " #", or begins with ! or "`)
+	}
+	if err := decoder.Decode(&second); err != io.EOF && (err != nil || second.Content[0].Tag != "!!null") {
+		return nil, p.fail(&second, "the file has a second document", "give each mapping a file and a process of its own")
+	}
+	return p.mapping(document.Content[0])
+}
+
+func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
+	m := &Mapping{Unknown: Adopt}
+	err := p.entries("a mapping", root, mappingKeys, func(key, value *yaml.Node) (err error) {
+		var word string
+		switch key.Value {
+		case "name":
+			if m.Name, err = p.text("name", value); err == nil && !validName.MatchString(m.Name) {
+				err = p.fail(value, fmt.Sprintf("the name %q is not valid", m.Name), "use 1 to 48 of a-z, 0-9, _ and -")
+			}
+		case "source":
+			m.sourceAt = p.place(key)
+			err = p.source(value, &m.Source)
+		case "steps":
+			m.Steps, err = p.steps(value)
+		case "unknown":
+			word, err = p.oneOf("unknown", value, string(Adopt), string(Skip), string(Hold))
+			m.Unknown = Unknown(word)
+		case "on_delete":
+			m.OnDelete, err = p.onDelete(value)
+		case "on_bad_record":
+			word, err = p.oneOf("on_bad_record", value, "skip", "stop")
+			m.StopOnBadRecord = word == "stop"
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case m.Name == "":
+		return nil, p.fail(root, "name is missing", "Spex remembers under this name what it has read")
+	case m.Source == Source{}:
+		return nil, p.fail(root, "source is missing", "for example, source: {jsonl: {file: events.jsonl}}")
+	case m.Steps == nil:
+		return nil, p.fail(root, "steps is missing", stepsExample)
+	}
+	return m, nil
+}
+
+const stepsExample = "for example, steps: [{spec: job, id: e.id, state: e.status}]"
+
+func (p parser) source(n *yaml.Node, into *Source) error {
+	if err := p.decode("source", n, into); err != nil {
+		return err
+	}
+	if n = target(n); len(n.Content) != 2 {
+		return p.fail(n, "source must name one source", "give each source a mapping of its own")
+	} else if *into == (Source{}) {
+		return p.fail(n.Content[0], n.Content[0].Value+" has no settings", "indent them below it")
+	}
+	return nil
+}
+
+func (p parser) onDelete(n *yaml.Node) (d OnDelete, err error) {
+	if target(n).Kind != yaml.MappingNode {
+		word, err := p.oneOf("on_delete", n, "forget", "skip")
+		return OnDelete{Skip: word == "skip"}, err
+	}
+	err = p.entries("on_delete", n, []string{"action", "state"}, func(key, value *yaml.Node) (err error) {
+		if key.Value == "action" {
+			d.Action, err = p.name("action", value, spec.CheckAction)
+		} else {
+			d.State, err = p.name("state", value, spec.CheckState)
+		}
+		return err
+	})
+	if err == nil && d == (OnDelete{}) {
+		err = p.fail(n, "on_delete has neither action nor state", "for example, {action: delete}")
+	}
+	return d, err
+}
+
+func (p parser) steps(n *yaml.Node) (steps []*Step, err error) {
+	if n = target(n); n.Kind != yaml.SequenceNode || len(n.Content) == 0 {
+		return nil, p.fail(n, "steps must be a list with at least one step", stepsExample)
+	} else if len(n.Content) > MaxSteps {
+		return nil, p.fail(n, fmt.Sprintf("steps has %d elements, the limit is %d", len(n.Content), MaxSteps), "let an expression choose the action")
+	}
+	for _, element := range n.Content {
+		s, err := p.step(element)
+		if err != nil {
+			return nil, err
+		}
+		steps = append(steps, s)
+	}
+	return steps, nil
+}
+
+func (p parser) step(n *yaml.Node) (*Step, error) {
+	s := &Step{Place: p.place(n)}
+	texts := map[string]**expression{
+		"id": &s.id, "state": &s.state, "action": &s.action, "from": &s.from, "time": &s.time, "event_id": &s.eventID, "position": &s.position,
+	}
+	err := p.entries("a step", n, stepKeys, func(key, value *yaml.Node) (err error) {
+		switch k := key.Value; k {
+		case "spec":
+			s.Spec, err = p.name(k, value, spec.CheckSpecName)
+		case "when":
+			s.when, err = p.expression(k, "", value, expr.Condition)
+		case "begins":
+			s.begins, err = p.expression(k, "", value, expr.Condition)
+		case "after":
+			s.after, err = p.expression(k, "", value, expr.Texts)
+		case "data":
+			s.data, err = p.expressions(k, value, spec.MaxDataFields)
+		case "meta":
+			s.meta, err = p.expressions(k, value, spec.MaxMetaKeys)
+		default:
+			*texts[k], err = p.expression(k, "", value, expr.Text)
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case s.Spec == "":
+		return nil, p.fail(n, "the step has no spec", "name its specification")
+	case s.id == nil:
+		return nil, p.fail(n, "the step has no id", "name the field that identifies the instance, such as id: e.id")
+	case s.state == nil && s.action == nil:
+		return nil, p.fail(n, "the step has neither state nor action", "for example, state: e.status")
+	}
+	return s, nil
+}
+
+func (p parser) expressions(key string, n *yaml.Node, limit int) (list []*expression, err error) {
+	err = p.entries(key, n, nil, func(name, value *yaml.Node) error {
+		if len(list) == limit {
+			return p.fail(name, fmt.Sprintf("%s has more than %d fields", key, limit), "keep only those that you need")
+		}
+		if _, err := p.name("a field of "+key, name, spec.CheckIdentifier); err != nil {
+			return err
+		}
+		x, err := p.expression(key, name.Value, value, expr.Text)
+		list = append(list, x)
+		return err
+	})
+	return list, err
+}
+
+func (p parser) expression(key, name string, n *yaml.Node, want expr.Result) (*expression, error) {
+	x := &expression{key: key, name: name, place: p.place(n)}
+	if t := target(n); t.Style&yaml.TaggedStyle != 0 || t.Kind == yaml.SequenceNode {
+		return nil, p.fail(n, x.label()+" is no text for YAML", "put single quotes around an expression that begins with ! or [")
+	}
+	source, err := p.text(x.label(), n)
+	if err != nil {
+		return nil, err
+	}
+	x.Expr, err = expr.Compile(source, want)
+	if refused, ok := errors.AsType[*expr.CompileError](err); ok {
+		return nil, p.fail(n, x.label()+": "+refused.Problem, refused.Hint)
+	}
+	return x, err
+}

@@ -1,0 +1,29 @@
+package mapping
+
+import (
+	"github.com/spexio/spex/internal/ingest/jsonl"
+	"github.com/spexio/spex/internal/ingest/source"
+)
+
+// Source is where the records come from. Exactly one field is set. The yaml tags, also those of
+// the configurations, are the keys that a mapping may have.
+type Source struct {
+	JSONL *jsonl.Config `yaml:"jsonl"`
+}
+
+func (s Source) open(o source.Options) (source.Source, error) {
+	switch {
+	default:
+		return jsonl.New(*s.JSONL, o)
+	}
+}
+
+// Open returns the source of the mapping, which has not read anything yet. It sets the name in o.
+func (m *Mapping) Open(o source.Options) (source.Source, error) {
+	o.Name = m.Name
+	s, err := m.Source.open(o)
+	if err != nil {
+		return nil, m.sourceAt.wrap(err)
+	}
+	return s, nil
+}

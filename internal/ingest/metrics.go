@@ -1,0 +1,70 @@
+package ingest
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/ingest/source"
+)
+
+func describe(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc("spex_ingest_"+name, help, append([]string{"mapping"}, labels...), nil)
+}
+
+var (
+	recordsDesc     = describe("records_total", "Records that were read.")
+	unmatchedDesc   = describe("unmatched_records_total", "Records that no step of the mapping matched.")
+	skippedDesc     = describe("skipped_records_total", "Records that could not be mapped (bad), and steps that Spex refused (refused).", "reason")
+	stepsDesc       = describe("steps_total", "Steps that Spex has answered, by what they did.", "effect")
+	conformanceDesc = describe("judged_steps_total", "Steps that were added to histories, by their conformance.", "conformance")
+	waitingDesc     = describe("waiting_steps", "Steps that are read and not stored yet.")
+	gapsDesc        = describe("gaps_total", "How often the source had lost records before they were read.")
+	sourceUpDesc    = describe("source_up", "1 unless the source cannot be read.")
+	spexUpDesc      = describe("spex_up", "1 unless steps wait for Spex, or for its operator.")
+	standbyDesc     = describe("standby", "1 while another copy does the work.")
+	lagDescs        = map[source.Unit]*prometheus.Desc{
+		source.Bytes:   describe("lag_bytes", "Bytes that the source has, and that are not confirmed."),
+		source.Records: describe("lag_records", "Records that the source has, and that are not confirmed."),
+	}
+)
+
+// Conformances are the keys of Counts.Conformance, from good to bad.
+var Conformances = []string{client.ConformanceOK, client.ConformanceNew, client.ConformancePending, client.ConformanceUnclear, client.ConformanceForbidden}
+
+// Collector returns the metrics of the run.
+func (p *Pipeline) Collector() prometheus.Collector { return collector{p} }
+
+type collector struct{ *Pipeline }
+
+// Describe describes nothing, since the unit of the lag is not known yet.
+func (collector) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (p collector) Collect(out chan<- prometheus.Metric) {
+	put := func(d *prometheus.Desc, kind prometheus.ValueType, n int64, labels ...string) {
+		out <- prometheus.MustNewConstMetric(d, kind, float64(n), append([]string{p.Mapping.Name}, labels...)...)
+	}
+	c := p.Counts()
+	put(recordsDesc, prometheus.CounterValue, c.Records)
+	put(unmatchedDesc, prometheus.CounterValue, c.Unmatched)
+	put(skippedDesc, prometheus.CounterValue, c.Bad, "bad")
+	put(skippedDesc, prometheus.CounterValue, c.Refused, "refused")
+	put(gapsDesc, prometheus.CounterValue, int64(c.Source.Gaps))
+	for i, effect := range Effects {
+		put(stepsDesc, prometheus.CounterValue, c.Effects[i], effect)
+	}
+	for _, conformance := range Conformances {
+		put(conformanceDesc, prometheus.CounterValue, c.Conformance[conformance], conformance)
+	}
+	put(waitingDesc, prometheus.GaugeValue, c.Waiting)
+	for d, on := range map[*prometheus.Desc]bool{sourceUpDesc: c.Source.Err == nil, spexUpDesc: c.WaitsFor == "", standbyDesc: c.Source.Standby} {
+		var n int64
+		if on {
+			n = 1
+		}
+		put(d, prometheus.GaugeValue, n)
+	}
+	if d := lagDescs[c.Source.LagUnit]; d != nil {
+		put(d, prometheus.GaugeValue, c.Source.Lag)
+	}
+}

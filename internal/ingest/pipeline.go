@@ -1,0 +1,234 @@
+// Package ingest is the pipeline of spex ingest: it maps the records of a source to steps, stores them
+// in Spex, and tells the source what is stored.
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/ingest/source"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// stopPatience is how long the steps that are read may take to be stored once a run is to end.
+	stopPatience = 5 * time.Second
+	// unusedAfter is how long after the first record a run warns of the parts of its mapping that found nothing.
+	unusedAfter = 10 * time.Second
+	// progressEvery is how often a run logs its counts, if they have changed.
+	progressEvery = 30 * time.Second
+	// A run logs badBurst bad records at once, and then one in badEvery.
+	badBurst, badEvery = 10, time.Second
+)
+
+// Options configures a Pipeline.
+type Options struct {
+	Mapping *mapping.Mapping
+	// Getenv, Stdin and Log are also those of the source.
+	Getenv func(name string) string
+	Stdin  io.Reader
+	Log    *slog.Logger
+	// Describe writes an error of Spex for people. nil means its own text.
+	Describe func(error) string
+	// Cluster stores the steps, in Namespace.
+	Cluster   Cluster
+	Namespace string
+	// Look, in the place of Cluster, gets each step, and the source confirms nothing. Its error ends the run.
+	Look func(source.Place, *spexv1.TransitionRequest) error
+}
+
+// A Pipeline is one run of a mapping. Counts and Ready may be called concurrently with Run.
+type Pipeline struct {
+	Options
+	source source.Source
+	queue  *queue
+	// clusterID is known before the source begins to read.
+	clusterID string
+	// fail ends the run.
+	fail   context.CancelCauseFunc
+	failed context.Context
+	badLog *rate.Limiter
+
+	mapMu  sync.Mutex // guards mapper and warned; it is taken before mu
+	mapper *mapping.Mapper
+	// warned has the warnings about the mapping that are in the log.
+	warned map[string]bool
+
+	mu     sync.Mutex // guards the fields below
+	counts Counts
+	// reported is set once the source has reported its status.
+	reported bool
+	// waits has, for each lane and last for the start, why it waits for Spex.
+	waits [lanes + 1]string
+	// said has when each reason to wait was last logged, in the present outage.
+	said map[typesv1.Reason]time.Time
+	// unlogged counts the bad records since the last one in the log.
+	unlogged int
+}
+
+// New checks the source of the mapping, without any connection.
+func New(o Options) (*Pipeline, error) {
+	if o.Describe == nil {
+		o.Describe = error.Error
+	}
+	p := &Pipeline{
+		Options: o, queue: newQueue(), mapper: o.Mapping.NewMapper(), badLog: rate.NewLimiter(rate.Every(badEvery), badBurst),
+		counts: Counts{Conformance: map[string]int64{}}, said: map[typesv1.Reason]time.Time{}, warned: map[string]bool{},
+	}
+	options := source.Options{ReadOnly: o.Look != nil, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
+	if !options.ReadOnly {
+		options.Destination = func() string { return p.clusterID + "/" + o.Namespace }
+	}
+	var err error
+	p.source, err = o.Mapping.Open(options)
+	return p, err
+}
+
+// Run ingests until the input or ctx ends. Both are no error if every step that was read is stored. It may be called once.
+func (p *Pipeline) Run(ctx context.Context) error {
+	// The sink outlives ctx, so that what is read can still be stored and confirmed.
+	p.failed, p.fail = context.WithCancelCause(context.WithoutCancel(ctx))
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer p.fail(nil)
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	running.Go(func() {
+		select {
+		case <-p.failed.Done():
+			stop()
+		case <-reading.Done():
+			if sleep(p.failed, stopPatience) {
+				p.fail(errGaveUp)
+			}
+		}
+	})
+	running.Go(func() { p.watch(p.failed) })
+	if p.Look == nil {
+		if err := p.awaitCluster(reading); err != nil || reading.Err() != nil {
+			return err
+		}
+		for i := range lanes {
+			running.Go(func() { p.send(p.failed, i) })
+		}
+	}
+	err := p.source.Read(reading, sink{p})
+	if err != nil {
+		if reading.Err() != nil && errors.Is(err, reading.Err()) {
+			err = nil
+		}
+		stop()
+	}
+	flushed := sink{p}.Flush(p.failed)
+	p.warnOfUnused()
+	switch cause := context.Cause(p.failed); {
+	case err != nil && !errors.Is(err, errGaveUp):
+		return err
+	case cause != nil && cause != errGaveUp:
+		return cause
+	case flushed != nil:
+		return fmt.Errorf("stopped with %d steps that may not be stored. They are not confirmed to the source, and count once when they are read again", p.Counts().Waiting)
+	}
+	return nil
+}
+
+var errGaveUp = errors.New("the run has stopped")
+
+// sink is the Pipeline as its source sees it.
+type sink struct{ *Pipeline }
+
+// Put implements source.Sink.
+func (p sink) Put(ctx context.Context, r source.Record) error {
+	if err := p.wait(ctx, p.queue.hasRoom); err != nil {
+		return err
+	}
+	p.mapMu.Lock()
+	defer p.mapMu.Unlock()
+	steps, err := p.mapper.Map(&r)
+	p.countRecord(len(steps), err)
+	if err != nil {
+		if hint := p.mapper.Hint(err); hint != "" {
+			err = fmt.Errorf("%w (%s)", err, hint)
+		}
+		return p.badRecord(r.Place, err)
+	}
+	if p.Look == nil {
+		p.queue.add(steps, &r)
+		return nil
+	}
+	for _, step := range steps {
+		if err := p.Look(r.Place, step); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Mark implements source.Sink.
+func (p sink) Mark(stored func()) { p.queue.mark(stored) }
+
+// Flush implements source.Sink.
+func (p sink) Flush(ctx context.Context) error {
+	if done, _ := p.queue.isEmpty(); done {
+		return nil
+	}
+	return p.wait(ctx, p.queue.isEmpty)
+}
+
+// wait returns when a condition of the queue holds, or ctx or the run ends.
+func (p *Pipeline) wait(ctx context.Context, condition func() (holds bool, changed <-chan struct{})) error {
+	for {
+		if p.failed.Err() != nil {
+			return context.Cause(p.failed)
+		} else if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		holds, changed := condition()
+		if holds {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		case <-p.failed.Done():
+		}
+	}
+}
+
+// badRecord logs a record that is skipped, or returns the error that stops the run.
+func (p *Pipeline) badRecord(at source.Place, why error) error {
+	if p.Mapping.StopOnBadRecord {
+		return fmt.Errorf("%s: %w; stopped by on_bad_record: stop", at, why)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.badLog.Allow() {
+		p.unlogged++
+		return nil
+	}
+	args := []any{"place", at.String(), "error", why}
+	if p.unlogged > 0 {
+		args, p.unlogged = append(args, "not_logged_before", p.unlogged), 0
+	}
+	p.Log.Warn("skipped a bad record", args...)
+	return nil
+}
+
+// sleep reports whether d has passed before the end of ctx.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

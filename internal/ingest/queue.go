@@ -1,0 +1,145 @@
+package ingest
+
+import (
+	"hash/maphash"
+	"slices"
+	"sync"
+
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/signal"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+const (
+	// lanes is how many batches may be under way. The steps of an instance all take one lane.
+	lanes = 8
+	// MaxWaitingSteps and MaxWaitingBytes bound what lies between the oldest step that is not stored and the
+	// newest. The bytes are those of the records, whose memory the steps share.
+	MaxWaitingSteps, MaxWaitingBytes = 8192, 32 << 20
+	// maxBatchBytes keeps a batch well below the size of a message.
+	maxBatchBytes = 1 << 20
+)
+
+// tally counts steps, and the bytes of their records. It is also a place in the queue: what came before.
+type tally struct{ steps, bytes int64 }
+
+// item is a step in a lane.
+type item struct {
+	step   *spexv1.TransitionRequest
+	place  source.Place
+	before tally
+	// deletion is set if its record is one.
+	deletion bool
+}
+
+// mark is to be called when the first steps steps are done.
+type mark struct {
+	steps  int64
+	stored func()
+}
+
+// queue has the steps that wait for Spex, and knows up to where all are done. It is safe for concurrent use.
+type queue struct {
+	seed maphash.Seed
+	// work wakes the goroutine of a lane.
+	work [lanes]signal.Wake
+	// advanced fires when done has grown.
+	advanced signal.Broadcast
+
+	mu sync.Mutex // guards the fields below
+	// lanes has the steps in their order. They stay until their batch is done.
+	lanes       [lanes][]item
+	added, done tally
+	marks       []mark
+}
+
+func newQueue() *queue {
+	q := &queue{seed: maphash.MakeSeed()}
+	for i := range q.work {
+		q.work[i] = signal.NewWake()
+	}
+	return q
+}
+
+// add queues the steps of a record.
+func (q *queue) add(steps []*spexv1.TransitionRequest, r *source.Record) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, step := range steps {
+		i := maphash.String(q.seed, step.Id) % lanes
+		if q.lanes[i] = append(q.lanes[i], item{step, r.Place, q.added, r.Kind == source.Delete}); len(q.lanes[i]) == 1 {
+			q.work[i].Set()
+		}
+		q.added.steps++
+		q.added.bytes += int64(len(r.JSON))
+	}
+}
+
+// next appends the first steps of a lane to batch.
+func (q *queue) next(lane int, batch []item) []item {
+	q.mu.Lock()
+	batch = append(batch, q.lanes[lane][:min(len(q.lanes[lane]), spec.MaxBatch)]...)
+	q.mu.Unlock()
+	size := 0
+	for i := range batch {
+		if size += batch[i].step.SizeVT(); size > maxBatchBytes {
+			return batch[:i+1]
+		}
+	}
+	return batch
+}
+
+// finish removes the first n steps of a lane, and calls the last mark that is due.
+func (q *queue) finish(lane, n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.lanes[lane] = slices.Delete(q.lanes[lane], 0, n)
+	done := q.added
+	for _, items := range q.lanes {
+		if len(items) > 0 && items[0].before.steps < done.steps {
+			done = items[0].before
+		}
+	}
+	if done == q.done {
+		return
+	}
+	q.done = done
+	due := 0
+	for due < len(q.marks) && q.marks[due].steps <= done.steps {
+		due++
+	}
+	if due > 0 {
+		q.marks[due-1].stored()
+		q.marks = slices.Delete(q.marks, 0, due)
+	}
+	q.advanced.Fire()
+}
+
+func (q *queue) mark(stored func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	switch last := len(q.marks) - 1; {
+	case q.done == q.added:
+		stored()
+	case last >= 0 && q.marks[last].steps == q.added.steps:
+		q.marks[last].stored = stored
+	default:
+		q.marks = append(q.marks, mark{q.added.steps, stored})
+	}
+}
+
+// hasRoom reports whether a record may be added. If not, the channel is closed when that may have changed.
+func (q *queue) hasRoom() (bool, <-chan struct{}) { return q.below(MaxWaitingSteps) }
+
+// isEmpty is like hasRoom, for all steps being done.
+func (q *queue) isEmpty() (bool, <-chan struct{}) { return q.below(1) }
+
+func (q *queue) below(steps int64) (bool, <-chan struct{}) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.added.steps-q.done.steps < steps && q.added.bytes-q.done.bytes < MaxWaitingBytes {
+		return true, nil
+	}
+	return false, q.advanced.Changed()
+}

@@ -1,0 +1,147 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/client"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// retryEvery is the pause after the client has given up a request.
+	retryEvery = time.Second
+	// startPatience is how long the start waits for Spex before it says so.
+	startPatience = 3 * time.Second
+)
+
+// Cluster is what a Pipeline needs of a *client.Client.
+type Cluster interface {
+	Version(context.Context) (*spexv1.GetVersionResponse, error)
+	GetSpecification(ctx context.Context, name string, version uint64) (*typesv1.Specification, uint64, error)
+	TransitionBatch(context.Context, []*spexv1.TransitionRequest) ([]*spexv1.TransitionResult, error)
+}
+
+// awaitCluster waits until Spex answers and has the specifications, or ctx ends. So a mistyped name or address leaves no
+// replication slot behind.
+func (p *Pipeline) awaitCluster(ctx context.Context) error {
+	for {
+		err := p.checkCluster(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case errors.Is(err, client.ErrInvalidArgument):
+			return err
+		}
+		if p.noteWait(lanes, err); err == nil || !sleep(ctx, retryEvery) {
+			return nil
+		}
+	}
+}
+
+func (p *Pipeline) checkCluster(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	defer cancel()
+	for _, name := range p.Mapping.Specs() {
+		// A token may have the right to write, but not to read.
+		if _, _, err := p.Cluster.GetSpecification(ctx, name, 0); err != nil && !errors.Is(err, client.ErrPermissionDenied) {
+			return err
+		}
+	}
+	v, err := p.Cluster.Version(ctx)
+	p.clusterID = v.GetClusterId()
+	return err
+}
+
+// send stores the steps of a lane, one batch after another, until ctx ends.
+func (p *Pipeline) send(ctx context.Context, lane int) {
+	var batch []item
+	for {
+		clear(batch)
+		if batch = p.queue.next(lane, batch[:0]); len(batch) == 0 {
+			select {
+			case <-p.queue.work[lane]:
+				continue
+			case <-ctx.Done():
+				return
+			}
+		}
+		for open := batch; len(open) > 0; {
+			var wait error
+			if open, wait = p.attempt(ctx, open); ctx.Err() != nil {
+				return
+			}
+			if p.noteWait(lane, wait); wait != nil && !sleep(ctx, retryEvery) {
+				return
+			}
+		}
+		p.queue.finish(lane, len(batch))
+	}
+}
+
+// attempt sends a batch. It returns the steps that must be sent again, in the memory of batch, and what they wait for.
+func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait error) {
+	steps := make([]*spexv1.TransitionRequest, len(batch))
+	for i := range batch {
+		steps[i] = batch[i].step
+	}
+	results, gaveUp := p.Cluster.TransitionBatch(ctx, steps)
+	if len(results) != len(batch) {
+		return batch, gaveUp
+	}
+	p.countResults(results)
+	open = batch[:0]
+	failed := map[string]bool{}
+	for i, result := range results {
+		if result.GetResponse() != nil {
+			continue
+		}
+		it, err := batch[i], client.ResultError(result)
+		it.step.RequestId = result.GetRequestId() // so that a step that was stored after all gets its verdict
+		switch {
+		case failed[it.step.Id]: // it has the error of the step before it
+			open = append(open, it)
+		case gaveUp != nil:
+			open, wait = append(open, it), gaveUp
+		case errors.Is(err, client.ErrOutcomeUnknown): // the id has become too old; the position still protects the step
+			it.step.RequestId = ""
+			open, wait = append(open, it), err
+		case !slices.ContainsFunc(refusals, func(reason error) bool { return errors.Is(err, reason) }):
+			open, wait = append(open, it), err
+		default:
+			p.refused(it, err)
+		}
+		failed[it.step.Id] = true
+	}
+	return open, wait
+}
+
+// refusals are the errors that are the fault of a record. All others pass, or an operator can mend them.
+var refusals = []error{
+	client.ErrInvalidArgument, client.ErrLimitExceeded, client.ErrReservedName, client.ErrInstanceInUse, client.ErrInstanceNotFound,
+	client.ErrRequestIDReused, client.ErrModelLimit,
+}
+
+func (p *Pipeline) refused(it item, err error) {
+	if it.deletion && errors.Is(err, client.ErrInstanceInUse) {
+		// The key of a deleted row may fit the steps of several specifications.
+		p.count(func(c *Counts) { c.Effects[client.EffectSkipped]++ })
+		return
+	}
+	p.count(func(c *Counts) { c.Refused++ })
+	if err := p.badRecord(it.place, fmt.Errorf("the step is refused: %s", messageOf(err))); err != nil {
+		p.fail(err)
+	}
+}
+
+// messageOf leaves out the hints of the command line, which are about other commands.
+func messageOf(err error) string {
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return e.Message
+	}
+	return err.Error()
+}

@@ -1,0 +1,189 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/ingest/source"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// remindEvery is how often the log repeats what a run waits for.
+const remindEvery = time.Minute
+
+// Effects names the effects of steps, by their numbers.
+var Effects = [...]string{
+	client.EffectStep: "step", client.EffectBegan: "began", client.EffectAdopted: "adopted", client.EffectResynced: "resynced",
+	client.EffectUnchanged: "unchanged", client.EffectAlreadyRead: "already_read", client.EffectSkipped: "unknown", client.EffectForgotten: "forgotten",
+}
+
+// Counts is what a run has done so far.
+type Counts struct {
+	// Records is the number of records that were read. Unmatched ones have no step, and Bad ones cannot be mapped.
+	Records, Unmatched, Bad int64
+	// Steps is the number of steps of the other records. Each is Waiting, is Refused, or has one of the Effects.
+	Steps, Waiting, Refused int64
+	Effects                 [len(Effects)]int64
+	// Conformance counts the steps that this run has added to histories.
+	Conformance map[string]int64
+	// Source is the last status of the source.
+	Source source.Status
+	// WaitsFor is why steps cannot be stored at present, or "".
+	WaitsFor string
+}
+
+// Deviations returns how many steps were forbidden, or could not be judged.
+func (c Counts) Deviations() int64 {
+	return c.Conformance[client.ConformanceForbidden] + c.Conformance[client.ConformanceUnclear]
+}
+
+// Counts returns a copy of the counts.
+func (p *Pipeline) Counts() Counts {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c := p.counts
+	c.Conformance, c.WaitsFor = maps.Clone(c.Conformance), cmp.Or(p.waits[:]...)
+	if p.Look == nil {
+		c.Waiting = c.Steps - c.Refused
+		for _, n := range c.Effects {
+			c.Waiting -= n
+		}
+	}
+	return c
+}
+
+// Ready returns why records do not get from the source to Spex, and "" if they do, or if another copy does the work.
+func (p *Pipeline) Ready() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch why := cmp.Or(p.waits[:]...); {
+	case why != "":
+		return "waiting for Spex: " + why
+	case !p.reported:
+		return "starting"
+	case p.counts.Source.Err != nil:
+		return "waiting for the source: " + p.counts.Source.Err.Error()
+	}
+	return ""
+}
+
+func (p *Pipeline) count(change func(*Counts)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change(&p.counts)
+}
+
+func (p *Pipeline) countRecord(steps int, err error) {
+	p.count(func(c *Counts) {
+		c.Records++
+		c.Steps += int64(steps)
+		if err != nil {
+			c.Bad++
+		} else if steps == 0 {
+			c.Unmatched++
+		}
+	})
+}
+
+func (p *Pipeline) countResults(results []*spexv1.TransitionResult) {
+	p.count(func(c *Counts) {
+		for _, result := range results {
+			r := result.GetResponse()
+			if r == nil {
+				continue
+			}
+			effect := r.Effect
+			if int(effect) >= len(c.Effects) || effect < 0 { // of a later release
+				effect = client.EffectStep
+			}
+			// The client makes UUIDs, whose duplicates are retries of this run. Other ids are those of events.
+			if r.Duplicate && uuid.Validate(result.RequestId) != nil {
+				effect = client.EffectAlreadyRead
+			}
+			if c.Effects[effect]++; effect < typesv1.Effect_EFFECT_UNCHANGED {
+				c.Conformance[r.Conformance]++
+			}
+		}
+	})
+}
+
+// Report implements source.Sink.
+func (p sink) Report(s source.Status) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch before := p.counts.Source; {
+	case s.Err != nil && before.Err == nil:
+		p.Log.Warn("waiting for the source", "error", s.Err)
+	case s.Err == nil && before.Err != nil:
+		p.Log.Info("the source can be read again")
+	}
+	p.counts.Source, p.reported = s, true
+}
+
+// noteWait records what a lane waits for, which may be nothing. It logs each kind of reason, and the end of the outage.
+func (p *Pipeline) noteWait(lane int, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err == nil {
+		if p.waits[lane] = ""; len(p.said) > 0 && cmp.Or(p.waits[:]...) == "" {
+			clear(p.said)
+			p.Log.Info("no longer waiting for Spex")
+		}
+		return
+	}
+	p.waits[lane] = p.Describe(err)
+	var reason typesv1.Reason
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		reason = e.Reason
+	}
+	if last, said := p.said[reason]; !said || time.Since(last) >= remindEvery {
+		p.said[reason] = time.Now()
+		p.Log.Warn("waiting for Spex", "error", p.waits[lane])
+	}
+}
+
+// watch logs the progress, and warns early of a mapping that finds nothing, until ctx ends.
+func (p *Pipeline) watch(ctx context.Context) {
+	var first time.Time
+	var last Counts
+	for logged := time.Now(); sleep(ctx, time.Second); {
+		c := p.Counts()
+		if first.IsZero() && c.Records > 0 {
+			first = time.Now()
+		}
+		if !first.IsZero() && time.Since(first) >= unusedAfter {
+			p.warnOfUnused()
+		}
+		if time.Since(logged) >= progressEvery && (c.Records != last.Records || c.Waiting != last.Waiting) {
+			logged, last = time.Now(), c
+			args := []any{"records", c.Records, "steps", c.Steps, "waiting", c.Waiting, "deviations", c.Deviations(), "skipped", c.Bad + c.Refused}
+			if c.Source.LagUnit != "" {
+				args = append(args, "lag_"+string(c.Source.LagUnit), c.Source.Lag)
+			}
+			p.Log.Info("progress", args...)
+		}
+	}
+}
+
+// warnOfUnused logs the parts of the mapping that have found nothing so far, each once.
+func (p *Pipeline) warnOfUnused() {
+	p.mapMu.Lock()
+	defer p.mapMu.Unlock()
+	notes := p.mapper.Unused()
+	if c := p.Counts(); c.Records > 0 && c.Steps == 0 {
+		notes = append(notes, "the mapping matches nothing: no record has become a step")
+	}
+	for _, note := range notes {
+		if !p.warned[note] {
+			p.warned[note] = true
+			p.Log.Warn(note)
+		}
+	}
+}
