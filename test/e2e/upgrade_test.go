@@ -3,12 +3,14 @@
 package e2e
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
 )
 
@@ -97,6 +99,10 @@ func upgradeFrom(t *testing.T, old string) {
 		t.Errorf("an upgrade ends although a node runs the old release: %s%s", r.stdout, r.stderr)
 	}
 	restart(s.nodes[0], "")
+	c := s.dial()
+	if _, err := c.ApplyYAML(t.Context(), "wallet.yaml", []byte(walletSpec)); !errors.Is(err, client.ErrFeatureLevel) {
+		t.Errorf("rules before the upgrade is finished: %v", err)
+	}
 	stop := permits.load()
 	defer stop()
 	wait(time.Second) // the feature level must rise under load
@@ -107,10 +113,16 @@ func upgradeFrom(t *testing.T, old string) {
 	stop()
 	permits.checkStored()
 	permits.checkUpgraded()
+	applyText(t, s, walletSpec)
+	wallets := &wallets{t: t}
+	for range 12 {
+		wallets.fill(c)
+	}
 	s.awaitAgreement(time.Minute)
 	// A node that reads the entries of both levels again arrives at the same state.
 	s.kill(s.nodes[1])
 	s.start(s.nodes[1])
 	s.awaitReady(s.nodes[1], time.Minute)
+	wallets.check(c)
 	s.awaitAgreement(time.Minute)
 }
