@@ -119,11 +119,41 @@ func keepStepping(t *testing.T, cl *client.Client, id string) (stop func()) {
 	}
 }
 
+// spreadData gets a text into all that keeps the data of steps: the history, totals, a deadline, a held step, and findings of every kind.
+func spreadData(t *testing.T, cl *client.Client, id, text string) {
+	t.Helper()
+	const card = `name: card
+model: specification
+on_error: {rule: accept}
+cause_timeout: 10m
+transitions: [[open, use, open], [open, close, closed]]
+data: {user: text, amount: number}
+rules:
+  - {name: other-user, action: use, require: data.user != last.use.user}
+  - {name: small, action: use, require: data.amount < 10}
+  - {name: closed, action: use, per: [user], expect: close, within: 1s}
+`
+	if _, err := cl.ApplyYAML(testContext(t), "card.yaml", []byte(card)); err != nil {
+		t.Fatal(err)
+	}
+	mustInit(t, cl, "card", id)
+	for _, after := range [][]string{nil, nil, {"never"}} {
+		if _, err := cl.Transition(testContext(t), id, "use", "open", client.WithData(map[string]string{"user": text, "amount": text}), client.WithAfter(after...)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	Eventually(t, "findings of every kind", func() bool {
+		got, err := cl.Get(testContext(t), id)
+		in := got.GetInstance()
+		return err == nil && len(in.GetBrokenRules()) > 0 && len(in.GetOverdueRules()) > 0 && len(in.GetUncheckedRules()) > 0
+	})
+}
+
 // TestErasureLeavesNoBytes erases while a program writes, a notification waits, and a node is down.
 func TestErasureLeavesNoBytes(t *testing.T) { inBubble(t, testErasureLeavesNoBytes) }
 
 func testErasureLeavesNoBytes(t *testing.T) {
-	const secret = "zelda" // all identifiers and metadata have it
+	const secret = "zelda" // identifiers, metadata and data have it
 	hook, log := receiver{status: http.StatusServiceUnavailable}, newRecorder()
 	c := Start(t, Options{Shards: 2, Configure: func(node int, cfg *server.Config) {
 		hook.configure(node, cfg)
@@ -147,6 +177,7 @@ func testErasureLeavesNoBytes(t *testing.T) {
 	c.AwaitReady(1)
 	awaitErased(t, cl)
 	deviate("zelda-3")
+	spreadData(t, cl, "card", secret)
 	time.Sleep(11 * time.Second) // for the note of the sender
 	for _, kind := range []string{".log", ".sst", "log.db", "state.bin"} {
 		if files := filesWith(t, c.dirs[1], secret); !slices.ContainsFunc(files, func(f string) bool { return strings.HasSuffix(f, kind) }) {
@@ -166,7 +197,7 @@ func testErasureLeavesNoBytes(t *testing.T) {
 	const where = `has(meta.mail) && meta.mail.startsWith("zelda")`
 	erase(t, cl, client.EraseFilter{Where: where, DryRun: true}, 2, 0)
 	erase(t, cl, client.EraseFilter{Where: where}, 2, 0)
-	erase(t, cl, client.EraseFilter{IDs: []string{"zelda-1"}}, 0, 1)
+	erase(t, cl, client.EraseFilter{IDs: []string{"zelda-1", "card"}}, 1, 1)
 	awaitErased(t, cl, "n2")
 	stop()
 	wantNone := func(dirs ...string) {
