@@ -59,7 +59,7 @@ type deadlineGroup struct {
 	members *btree.BTreeG[deadline]
 }
 
-func (g *deadlineGroup) less(o *deadlineGroup) bool {
+func (g deadlineGroup) less(o deadlineGroup) bool {
 	if c := cmp.Or(cmp.Compare(g.kind, o.kind), g.spec.Compare(o.spec), cmp.Compare(g.state, o.state)); c != 0 {
 		return c < 0
 	}
@@ -160,10 +160,10 @@ func (s *Shard) schedule(key Key, inst *instance) { s.index(key, inst, s.addDead
 
 func (s *Shard) unschedule(key Key, inst *instance) { s.index(key, inst, s.removeDeadline) }
 
-func (s *Shard) index(key Key, inst *instance, change func(*deadlineGroup, deadline)) {
+func (s *Shard) index(key Key, inst *instance, change func(deadlineGroup, deadline)) {
 	p := s.spec(inst.spec)
 	if due, ok := rules.Next(inst.rules); ok {
-		change(&deadlineGroup{kind: ruleDeadline, spec: inst.spec}, deadline{at: due, ref: inst.ref(key)})
+		change(deadlineGroup{kind: ruleDeadline, spec: inst.spec}, deadline{at: due, ref: inst.ref(key)})
 	}
 	for kind := range deadlineKinds {
 		if d, ok := p.allows(kind, inst); ok {
@@ -172,12 +172,12 @@ func (s *Shard) index(key Key, inst *instance, change func(*deadlineGroup, deadl
 			if restored {
 				last = 0
 			}
-			change(&deadlineGroup{kind: kind, spec: inst.spec, state: inst.state, restored: restored}, deadline{at: last + d, ref: inst.ref(key)})
+			change(deadlineGroup{kind: kind, spec: inst.spec, state: inst.state, restored: restored}, deadline{at: last + d, ref: inst.ref(key)})
 		}
 	}
 }
 
-func (s *Shard) addDeadline(name *deadlineGroup, d deadline) {
+func (s *Shard) addDeadline(name deadlineGroup, d deadline) {
 	g, ok := s.deadlines.Get(name)
 	if !ok {
 		g = name
@@ -188,7 +188,7 @@ func (s *Shard) addDeadline(name *deadlineGroup, d deadline) {
 	s.soonest = min(s.soonest, d.at)
 }
 
-func (s *Shard) removeDeadline(name *deadlineGroup, d deadline) {
+func (s *Shard) removeDeadline(name deadlineGroup, d deadline) {
 	g, ok := s.deadlines.Get(name)
 	if !ok {
 		return
@@ -244,7 +244,7 @@ func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 		due = append(due, Due{Ref: StepRef{Key: e.key}, Held: true, At: time.Unix(0, e.at)})
 		return true
 	})
-	s.deadlines.Scan(func(g *deadlineGroup) bool {
+	s.deadlines.Scan(func(g deadlineGroup) bool {
 		if !s.counts(s.spec(g.spec), g.kind, g.state) {
 			return true
 		}

@@ -46,7 +46,7 @@ type Shard struct {
 	erasedBegins erasedBegins
 	// deadlines has the groups of instances that have a deadline. It is computed from the records, so snapshots
 	// leave it out.
-	deadlines *btree.BTreeG[*deadlineGroup]
+	deadlines *btree.BTreeG[deadlineGroup]
 	// soonest is the earliest deadline that the last entry may have added.
 	soonest int64
 	// live counts the records that have an instance.
@@ -81,7 +81,7 @@ func (s *Shard) reset() {
 	s.outbox = newTree(func(a, b *statev1.OutboxItem) bool { return a.GetId() < b.GetId() })
 	s.reports, s.retention, s.restore = reports.New(), retention{}, restore{}
 	s.nextOutbox, s.live = 1, 0
-	s.deadlines, s.soonest = newTree((*deadlineGroup).less), noDeadline
+	s.deadlines, s.soonest = newTree(deadlineGroup.less), noDeadline
 }
 
 // record is the state of one identifier. A stored record may change only as records.own allows.

@@ -21,6 +21,8 @@ const (
 	unit = 1e18
 )
 
+var powersOfTen = [fractionDigits + 1]uint64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18}
+
 // tooLarge is the lowest number with too many digits.
 var tooLarge = number{lo: 1e19}.times(1e19)
 
@@ -115,8 +117,8 @@ func scaled(whole, fraction string, shift int) (n number, ok bool) {
 			place--
 		}
 	}
-	for range min(place, wholeDigits+fractionDigits) {
-		n = n.times(10)
+	for left := min(place, wholeDigits+fractionDigits); left > 0; left -= fractionDigits {
+		n = n.times(powersOfTen[min(left, fractionDigits)])
 	}
 	return n, whole != "" || fraction != ""
 }
