@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -89,6 +90,9 @@ func explainLost(t *typesv1.Transition, reason typesv1.LossReason) string {
 	case typesv1.LossReason_LOSS_REASON_MODEL_LIMIT:
 		why = ": the model has reached its limit of transitions. Seal the model, and send the step again under the same request id"
 	}
+	if t.GetAction() == "" {
+		return fmt.Sprintf("The held step to state %q could not be applied%s.", t.GetTo(), why)
+	}
 	return fmt.Sprintf("The held step %q could not be applied%s.", t.GetAction(), why)
 }
 
@@ -108,7 +112,7 @@ func lostSteps(records []*statev1.LostStepRecord) (list []*spexv1.LostStep) {
 func onlyLost(key fsm.Key, records []*statev1.LostStepRecord) error {
 	actions := make([]string, len(records))
 	for i, l := range records {
-		actions[i] = l.GetTransition().GetAction()
+		actions[i] = cmp.Or(l.GetTransition().GetAction(), l.GetTransition().GetTo())
 	}
 	return fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"there is no instance %q in the namespace %q. These held steps waited for it in vain and are lost: %s. Initialise the instance, and send them again under the same request ids",

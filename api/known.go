@@ -30,7 +30,8 @@ func checkKnown(what string, m proto.Message) error {
 // checkKnownStep is checkKnown for a step. Every step passes here, so it looks at the messages of a step
 // directly. TestUnknownFieldsAtAnyDepth fails if the schema has one more.
 func checkKnownStep(r *spexv1.TransitionRequest) error {
-	if len(r.ProtoReflect().GetUnknown()) == 0 && r.QuietUntil == nil && (r.EventTime == nil || len(r.EventTime.ProtoReflect().GetUnknown()) == 0) {
+	if len(r.ProtoReflect().GetUnknown()) == 0 && r.QuietUntil == nil && (r.Position == nil || len(r.Position.ProtoReflect().GetUnknown()) == 0) &&
+		(r.EventTime == nil || len(r.EventTime.ProtoReflect().GetUnknown()) == 0) {
 		return nil
 	}
 	return checkKnown("the step", r)

@@ -51,7 +51,14 @@ func (r *Reader) Instance(req *spexv1.GetInstanceRequest, info *spexv1.ReadInfo)
 	if err != nil {
 		return nil, err
 	}
-	return &spexv1.GetInstanceResponse{Instance: Instance(r.ID, v), Read: info, Held: Held(v.Held), Lost: lostSteps(v.Lost)}, nil
+	return &spexv1.GetInstanceResponse{Instance: r.whole(v), Read: info, Held: Held(v.Held), Lost: lostSteps(v.Lost)}, nil
+}
+
+// whole describes an instance with its positions, which would make a list too long.
+func (r *Reader) whole(v *fsm.InstanceView) *spexv1.Instance {
+	m := Instance(r.ID, v)
+	m.Positions = v.Positions()
+	return m
 }
 
 // HistoryTokens converts between a page token and the step with which the page begins. The
@@ -67,7 +74,7 @@ func (r *Reader) History(req *spexv1.GetHistoryRequest, info *spexv1.ReadInfo, t
 	if err != nil {
 		return nil, err
 	}
-	resp := &spexv1.GetHistoryResponse{Instance: Instance(r.ID, v), FirstKeptSeq: v.FirstKept, Read: info}
+	resp := &spexv1.GetHistoryResponse{Instance: r.whole(v), FirstKeptSeq: v.FirstKept, Read: info}
 	next := v.FirstKept
 	if req.GetNewestFirst() {
 		next = v.Seq

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/observed"
 	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -21,7 +22,12 @@ func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 	c.unknownFields(r, checkKnownStep(r))
 	c.namespace(&r.Namespace)
 	c.add(spec.CheckIdentifier("id", r.Id))
-	c.add(spec.CheckAction("action", r.Action))
+	observes := observed.Is(r)
+	if observes {
+		c.observation(r)
+	} else {
+		c.add(spec.CheckAction("action", r.Action))
+	}
 	if r.ToState != "" {
 		c.add(spec.CheckState("to_state", r.ToState))
 	}
@@ -30,7 +36,9 @@ func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 	c.add(spec.CheckData(r.Data))
 	c.commandSize(r)
 	c.requestID(ids, &r.RequestId, false, "")
-	c.after(r)
+	if c.after(r); observes {
+		c.observationMode(r)
+	}
 	return c.err
 }
 
@@ -40,6 +48,9 @@ func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
 	if c.FeatureLevel < fsm.LevelRules && (len(r.Data) > 0 || r.QuietUntil != nil) {
 		return needsRules(c, fmt.Sprintf("the step %q has data or quiet_until", r.Action))
+	}
+	if c.FeatureLevel < fsm.LevelRules && observed.Is(r) {
+		return needsRules(c, fmt.Sprintf("the step of %q has no action, or has from_state, position, spec or another field for running systems", r.Id))
 	}
 	if c.FeatureLevel >= levelCauses {
 		return nil
@@ -53,13 +64,18 @@ func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
 }
 
 // StepCommand returns the command for a Transition request. specs are the only specifications whose
-// instances the caller may touch; none means all.
+// instances the caller may touch; none means all. If the step names a specification, the caller must
+// add the version to the observation of the command.
 func StepCommand(r *spexv1.TransitionRequest, specs []string) *statev1.Command {
-	return &statev1.Command{Kind: &statev1.Command_Step{Step: &statev1.Step{
+	step := &statev1.Step{
 		Key: &statev1.Key{Namespace: r.GetNamespace(), Id: r.GetId()}, Action: r.GetAction(), ToState: r.GetToState(),
 		RequestId: r.GetRequestId(), ExpectedSeq: r.GetExpectedSeq(), EventTime: UnixNanos(r.GetEventTime()), Incarnation: r.GetIncarnation(), After: r.GetAfter(),
 		Specs: specs, Data: string(rules.DataOf(r.GetData())), QuietUntil: UnixNanos(r.GetQuietUntil()),
-	}}}
+	}
+	if observed.Is(r) {
+		observe(step, r)
+	}
+	return &statev1.Command{Kind: &statev1.Command_Step{Step: step}}
 }
 
 // StepResponse is the answer to an init, a mock or a step that the shard has stored.
@@ -69,7 +85,7 @@ func StepResponse(shard uint32, r *fsm.StepResult) *spexv1.StepResponse {
 		FromState: r.From, Action: r.Action, State: r.State, Verdict: r.Verdict, Judgement: judgement(r.Judgement),
 		Rejected: r.Rejected, Duplicate: r.Duplicate, OffModel: r.OffModel, RunViolation: r.RunViolation,
 		Spec: r.Spec.Name, SpecVersion: r.Spec.Version, ModelVersion: r.ModelVersion, Shard: shard, Index: r.Index,
-		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin,
+		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin, Effect: r.Effect, Kind: r.Kind,
 		Findings: r.Findings.List(), BrokenRules: r.Findings.Rules(rules.Broken), UncheckedRules: r.Findings.Rules(rules.Unchecked),
 	}
 	var origins originWords
@@ -95,7 +111,7 @@ func step(s *fsm.StepView, origins *originWords) *spexv1.Step {
 		Seq: s.Seq, FromState: s.From, Action: s.Action, State: s.State, Time: timestamppb.New(s.Time), EventTime: timeOf(s.EventTime),
 		Verdict: s.Verdict, Judgement: j, RunViolation: s.RunViolation, Allowed: s.Allowed,
 		Conformance: s.Conformance, Explanation: origins.explain(s.Outcome, j), Origin: s.Origin, TimedOut: s.TimedOut,
-		Data: s.Data.Map(), Findings: s.Findings.List(),
+		Data: s.Data.Map(), Findings: s.Findings.List(), Kind: s.Kind,
 	}
 }
 

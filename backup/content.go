@@ -30,11 +30,27 @@ type content struct {
 	tokens   []*statev1.Record
 	// loose has the records that one shard must get, whichever: what the catalog had perhaps not received.
 	loose []*statev1.Record
+	// sources has the marks of all shards. Every shard must get them, since identifiers move to other shards.
+	sources map[sourceName]*statev1.SourceRecord
 	// bytes is the size of the backup without the reports of the shards, which are not restored.
 	bytes int64
 }
 
 type specName struct{ namespace, name string }
+
+type sourceName struct {
+	namespace, source, spec string
+	group                   uint32
+}
+
+// mark keeps the highest of the marks that several shards have for a source.
+func (c *content) mark(r *statev1.SourceRecord) {
+	name := sourceName{r.GetNamespace(), r.GetSource(), r.GetSpec(), r.GetGroup()}
+	at, old := r.GetPassed().GetPosition(), c.sources[name].GetPassed().GetPosition()
+	if cmp.Or(cmp.Compare(at.GetMajor(), old.GetMajor()), cmp.Compare(at.GetMinor(), old.GetMinor())) >= 0 {
+		c.sources[name] = r
+	}
+}
 
 // version is a version of a specification, as the catalog and the shards of the backup have it.
 type version struct {
@@ -81,7 +97,7 @@ func tableHash(t *statev1.FrontierTable) [sha256.Size]byte {
 
 // readContent reads all files of a backup once.
 func readContent(ctx context.Context, s Store, name string, m *Manifest, progress Progress) (*content, error) {
-	c := &content{bytes: m.Bytes(), restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{}}
+	c := &content{bytes: m.Bytes(), restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{}, sources: map[sourceName]*statev1.SourceRecord{}}
 	for _, f := range m.Files {
 		use := func(r io.Reader) error { return scan(r, nil, (&shardReader{content: c}).read) }
 		if f.Shard == 0 {
@@ -167,6 +183,8 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		}
 	case *statev1.Record_Tally:
 		b.count(kind.Tally)
+	case *statev1.Record_Source:
+		b.mark(kind.Source)
 	case *statev1.Record_Outbox:
 		b.loose = append(b.loose, rec)
 	case *statev1.Record_Report:

@@ -304,7 +304,7 @@ func (r *restorer) distributeFile(ctx context.Context, s Store, name string, f F
 	})
 }
 
-// distributeRest hands out what any one shard may have.
+// distributeRest hands out what any one shard may have, and what all must have.
 func (r *restorer) distributeRest(ctx context.Context) error {
 	for _, rec := range r.content.loose {
 		key := fsm.SpecKeyOf(rec.GetOutbox().GetSpec())
@@ -323,6 +323,11 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 		}
 	}
 	for _, l := range r.shards {
+		for _, mark := range r.content.sources {
+			if err := l.add(ctx, []*statev1.Record{{Kind: &statev1.Record_Source{Source: mark}}}); err != nil {
+				return err
+			}
+		}
 		if err := l.flush(ctx); err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/observed"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -48,7 +49,7 @@ func lateStep(ctx context.Context, b asyncBackend, sc stepCall, after uint64, un
 		if req.ExpectedSeq != 0 {
 			return b.sendStep(ctx, stepCall{step: req, wait: sc.wait})
 		}
-		if req.EventTime == nil {
+		if req.EventTime == nil || req.Position != nil || req.Forget { // a history shows neither of these
 			return nil, unknown
 		}
 		in, err := b.Get(ctx, req.Id, namespaceOf(req))
@@ -98,9 +99,11 @@ func findStep(ctx context.Context, b asyncBackend, req *spexv1.TransitionRequest
 		}
 		at := s.GetTime().AsTime()
 		switch {
+		case s.GetSeq() == 1 && after == 0 && observed.MayBegin(req) && proto.Equal(s.GetEventTime(), req.EventTime):
+			return 1, true, nil // the step has begun the instance
 		case s.GetSeq() <= max(after, 1), at.Before(called.Add(-maxSkew)):
 			return next, false, nil // s and all steps before it are too old to be the step of req
-		case s.GetEventTime() != nil && s.GetEventTime().AsTime().Equal(req.EventTime.AsTime()) && s.GetAction() == req.Action && (req.ToState == "" || s.GetState() == req.ToState) &&
+		case s.GetEventTime() != nil && s.GetEventTime().AsTime().Equal(req.EventTime.AsTime()) && (req.Action == "" || s.GetAction() == req.Action) && (req.ToState == "" || s.GetState() == req.ToState) &&
 			maps.Equal(s.GetData(), req.Data):
 			return s.GetSeq(), true, nil
 		}

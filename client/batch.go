@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/observed"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -21,6 +22,9 @@ func (c *Client) prepare(r *spexv1.TransitionRequest) *spexv1.TransitionRequest 
 	}
 	if out.RequestId == "" {
 		out.RequestId = c.opts.NewRequestID()
+	}
+	if observed.MayBegin(out) {
+		out.MinCatalogIndex = max(out.MinCatalogIndex, c.CatalogIndex())
 	}
 	return out
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/internal/codec"
 	"github.com/spexio/spex/internal/conformance/fill"
 	"github.com/spexio/spex/internal/frames"
+	"github.com/spexio/spex/internal/observed"
 	"github.com/spexio/spex/internal/strict"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -97,7 +98,7 @@ func (c *Client) exchangeStep(ctx context.Context, sc stepCall) (*spexv1.StepRes
 
 // launchStep implements asyncBackend.
 func (c *Client) launchStep(ctx context.Context, sc stepCall, landed func(*spexv1.StepResponse, error)) bool {
-	if sc.init != nil || sc.wait.on { // these may need several requests
+	if spec, _ := sc.begins(); spec != "" || sc.wait.on { // these may need several requests
 		return false
 	}
 	c.stats.calls.Add(1)
@@ -209,7 +210,7 @@ func (f *flight) invoke(ctx context.Context, ep *endpoint) (sent bool, err error
 	if path != f.method.path && status.Code(err) == codes.Unimplemented && !errors.Is(fromRPC(err), ErrNotGRPC) {
 		err = &Error{
 			Code: codes.Unimplemented, Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
-			Message: "the server at " + ep.address + " is of an earlier release, which would ignore the data or the event clock of the request: upgrade all nodes first",
+			Message: "the server at " + ep.address + " is of an earlier release, which would ignore a part of the request, such as its data or its position: upgrade all nodes first",
 		}
 	}
 	return sent, err
@@ -259,8 +260,9 @@ func (f *flight) decode(answer frames.Frame) error {
 		return fromDetail(resp)
 	case *spexv1.StepResponse:
 		if step, ok := f.req.(*spexv1.TransitionRequest); ok { // the server leaves out what the request has
-			resp.Namespace, resp.Id, resp.Action = keyOf(step).namespace, step.Id, step.Action
-			resp.State = cmp.Or(resp.State, step.ToState)
+			if resp.Namespace, resp.Id = keyOf(step).namespace, step.Id; !observed.Is(step) {
+				resp.Action, resp.State = step.Action, cmp.Or(resp.State, step.ToState)
+			}
 		}
 	}
 	return nil

@@ -173,25 +173,32 @@ func (c *Client) Init(ctx context.Context, spec, id string, opts ...InitOption) 
 	return c.record(ctx, c.requests().init(spec, id, opts))
 }
 
-// completeInit applies the specification of an Init if no server has accepted it yet, and adds to the request what the
-// client knows of the catalog by now. It does nothing for a Transition.
+// completeInit applies the specification of a call that may begin an instance if no server has accepted it yet, and adds to
+// the request what the client knows of the catalog by now.
 func (c *Client) completeInit(ctx context.Context, sc stepCall) error {
-	if sc.init == nil {
+	spec, version := sc.begins()
+	if version == nil {
 		return nil
 	}
-	if sc.init.SpecVersion == 0 {
-		if err := c.versions.applyOpen(ctx, sc.init.Spec, c.ApplySpecification); err != nil {
+	if *version == 0 {
+		if err := c.versions.applyOpen(ctx, spec, c.ApplySpecification); err != nil {
 			return err
 		}
-		c.versions.pin(sc.init.Spec, &sc.init.SpecVersion, new(bool))
+		c.versions.pin(spec, version, new(bool))
 	}
-	sc.init.MinCatalogIndex = c.CatalogIndex()
+	if sc.init != nil {
+		sc.init.MinCatalogIndex = c.CatalogIndex()
+	} else {
+		sc.step.MinCatalogIndex = c.CatalogIndex()
+	}
 	return nil
 }
 
 // Transition records a step of an instance: the action, and the state that the instance is in
 // afterwards. When the error policy rejects the verdict, Transition returns the response
 // together with a *DeviationError; the step is stored all the same.
+//
+// One of action and state may be empty: the specification then determines it.
 func (c *Client) Transition(ctx context.Context, id, action, state string, opts ...StepOption) (*spexv1.StepResponse, error) {
 	return c.record(ctx, c.requests().step(id, action, state, opts))
 }

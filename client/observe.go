@@ -9,7 +9,7 @@ import (
 )
 
 // The options in this file are for steps that are read from a system that already runs. Like a step without an action, they
-// need feature level 8. Below it, the step fails with ErrFeatureLevel, and an asynchronous one waits.
+// need feature level 7. Below it, the step fails with ErrFeatureLevel, and an asynchronous one waits.
 
 // Position is the place of a record in its source.
 type Position = typesv1.Position

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/observed"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -43,6 +44,18 @@ func (c stepCall) request() stepRequest {
 	return c.step
 }
 
+// begins returns the specification of a call that may begin an instance, and the field for its version. For other calls it
+// returns "" and nil.
+func (c stepCall) begins() (spec string, version *uint64) {
+	switch {
+	case c.init != nil:
+		return c.init.Spec, &c.init.SpecVersion
+	case observed.MayBegin(c.step):
+		return c.step.Spec, &c.step.SpecVersion
+	}
+	return "", nil
+}
+
 // instanceKey identifies an instance, whatever its incarnation.
 type instanceKey struct{ namespace, id string }
 
@@ -58,7 +71,7 @@ func (c stepCall) event(resp *spexv1.StepResponse) Event {
 	if c.init != nil {
 		return Event{Operation: "Init", Spec: c.init.Spec, ID: c.init.Id, State: c.init.InitialState, Response: resp}
 	}
-	return Event{Operation: "Transition", ID: c.step.Id, Action: c.step.Action, State: c.step.ToState, Response: resp}
+	return Event{Operation: "Transition", Spec: c.step.Spec, ID: c.step.Id, Action: c.step.Action, State: c.step.ToState, Response: resp}
 }
 
 // chain adds the call to the chain of ctx, so that later steps follow from it.
@@ -94,8 +107,8 @@ func (s *stepper) sendStep(ctx context.Context, sc stepCall) (resp *spexv1.StepR
 		ctx, cancel = context.WithTimeout(ctx, s.timeout)
 		defer cancel()
 	}
-	if sc.init != nil {
-		resp, err = s.versions.callWithVersion(sc.init.Spec, &sc.init.SpecVersion, &sc.pinned, func() (*spexv1.StepResponse, error) { return s.exchange(ctx, sc) })
+	if spec, version := sc.begins(); version != nil {
+		resp, err = s.versions.callWithVersion(spec, version, &sc.pinned, func() (*spexv1.StepResponse, error) { return s.exchange(ctx, sc) })
 	} else {
 		resp, err = s.exchange(ctx, sc)
 	}

@@ -39,6 +39,7 @@ type group interface {
 	SetFeatureLevel(level uint32)
 	RefuseGrowth(why string)
 	RefuseForMemory(why string, steps bool)
+	NoMemory() string
 }
 
 // groups holds the groups on a node.

@@ -207,4 +207,6 @@ func (r *logReplica) RefuseGrowth(string) {}
 
 func (r *logReplica) RefuseForMemory(string, bool) {}
 
+func (r *logReplica) NoMemory() string { return "" }
+
 func (r *logReplica) SetFeatureLevel(uint32) {}

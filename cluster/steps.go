@@ -114,10 +114,14 @@ func (n *Node) forwardSteps(ctx context.Context, id uint32, target string, steps
 
 // serveSteps applies steps on the leader, and waits for their verdicts. It calls ready unless it returns an error.
 func (r *replica) serveSteps(ctx context.Context, steps []*batch.Step, ready batch.Ready) error {
+	chosen, err := r.chooseVersions(ctx, steps)
+	if err != nil {
+		return notApplied(err)
+	}
 	level, waves := r.node.catalog.writeLevel(), 0
-	err := batch.InWaves(steps, r.nextSeq, level >= fsm.LevelBehind, func(wave []*batch.Step) error {
+	err = batch.InWaves(steps, r.nextSeq, level >= fsm.LevelBehind, func(wave []*batch.Step) error {
 		waves++
-		return r.applyWave(ctx, wave, level)
+		return r.applyWave(ctx, wave, level, chosen)
 	})
 	switch {
 	case err != nil && waves > 1:
@@ -141,12 +145,15 @@ func (r *replica) nextSeq(key fsm.Key) uint64 {
 	return 0
 }
 
-func (r *replica) applyWave(ctx context.Context, wave []*batch.Step, level uint32) error {
+func (r *replica) applyWave(ctx context.Context, wave []*batch.Step, level uint32, chosen chosenVersions) error {
 	principal, limits := callctx.Principal(ctx), callctx.LimitsFrom(ctx)
 	cmds := make([]*statev1.Command, len(wave))
 	for i, s := range wave {
 		cmds[i] = api.StepCommand(s.Request, limits.In(s.Request.GetNamespace()))
 		cmds[i].Principal = principal
+		if s.Request.GetSpec() != "" {
+			r.complete(cmds[i].GetStep().GetObservation(), s.Request, chosen)
+		}
 		if s.Behind != nil && level >= fsm.LevelBehind {
 			fsm.PutBehind(cmds[i].GetStep(), api.StepCommand(s.Behind.Request, nil).GetStep(), level)
 		}
@@ -157,7 +164,7 @@ func (r *replica) applyWave(ctx context.Context, wave []*batch.Step, level uint3
 	}
 	for i, s := range wave {
 		if res := applied[i].Result; res.Err != nil {
-			s.Err = res.Err.Detail()
+			s.Err = r.refusalOf(s, cmds[i].GetStep(), res.Err)
 		} else {
 			s.Response = api.StepResponse(r.id, res.Value.(*fsm.StepResult))
 		}

@@ -59,6 +59,7 @@ func (s *Shard) eraseRecord(rec *record) {
 	} else {
 		s.expiring.Delete(rec.expiry())
 	}
+	s.marks.keep(rec.key, rec.spec.Name, groupOf(rec.key), rec.positions.all())
 	s.remove(rec)
 }
 
@@ -94,7 +95,7 @@ func (r *record) beginHashes() (hashes []uint64) {
 		hashes = append(hashes, beginHash(r.key, current))
 	}
 	for i := range r.window.Len() {
-		if e := r.window.At(i); (e.Kind == requests.Init || e.Kind == requests.Mock) && e.ID != current {
+		if e := r.window.At(i); (e.Kind == requests.Init || e.Kind == requests.Mock || e.Effect == effectBegan || e.Effect == effectAdopted) && e.ID != current {
 			hashes = append(hashes, beginHash(r.key, e.ID))
 		}
 	}

@@ -42,7 +42,7 @@ func (s *Shard) noteTaken(p *specState, key Key, in *instance, seq uint64) {
 	}
 	c, _ := p.conformanceAt(&in.history, in.trail, seq)
 	st := *in.history.at(seq)
-	if c == conformance.OK && s.level >= LevelLookup && s.learns(p) && !s.looksUp(p) && !p.table().HasAction(st.t.Action) && !p.exempts(*st.t) {
+	if c == conformance.OK && s.level >= LevelLookup && s.learns(p) && !s.looksUp(p) && !st.kind.jumps(st.t) && !p.table().HasAction(st.t.Action) && !p.exempts(*st.t) {
 		st.judgement = &typesv1.Judgement{Verdict: st.verdict, Reason: model.ReasonActionNotInSpec, SpecVersion: p.key.Version, ModelVersion: p.modelVersion}
 		in.history.set(seq, st)
 		c, _ = p.conformanceAt(&in.history, in.trail, seq)

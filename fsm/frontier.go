@@ -104,12 +104,12 @@ func (p *specState) message(v *violation) *typesv1.RunViolation {
 	return v.message.Load()
 }
 
-// followHistory follows the kept history of an instance. The machine knows where the instance began only if the
-// history still has the initialisation, and if the initialisation leads to the initial state of the specification
+// followHistory follows the kept history of an instance. The machine knows where the instance began only if it was
+// not adopted, if the history still has the initialisation, and if the initialisation leads to the initial state of the specification
 // or is in the model.
 func (s *Shard) followHistory(p *specState, in *instance, learning bool) *trail {
 	t := &trail{at: p.share(p.frontiers.Anywhere()), anywhere: true, from: max(2, in.history.first)}
-	if in.history.has(1) && !p.foreign(in, 1) {
+	if in.history.has(1) && !in.adopted && !p.foreign(in, 1) {
 		if first := in.history.at(1); first.verdict == typesv1.Verdict_VERDICT_OK && !p.exempts(*first.t) || first.t.To == p.definition.GetInitialState() {
 			t.at, t.anywhere = p.share(p.frontiers.Start()), false
 		}
@@ -123,17 +123,18 @@ func (s *Shard) followHistory(p *specState, in *instance, learning bool) *trail 
 // followStep follows one step of the history, which must be the next one. It changes the trail t, so the caller must
 // own t.
 func (s *Shard) followStep(p *specState, t *trail, in *instance, seq uint64, learning bool) {
-	action := in.history.at(seq).t.Action
+	st := in.history.at(seq)
+	action := st.t.Action
 	before := t.at
 	t.at = p.share(p.frontiers.Step(before, action))
 	kind := kindOf(t.at.Violation())
 	violates := kind != kindOf(before.Violation())
-	if p.foreign(in, seq) || violates && seq <= in.migrated { // another version has judged the step
+	if p.foreign(in, seq) || violates && seq <= in.migrated || st.kind.jumps(st.t) { // another version has judged the step, or it has no action
 		t.at, t.anywhere = p.share(p.frontiers.Anywhere()), true
 		return
 	}
 	if s.level >= LevelLookup && before.Violation() != model.Forbidden && s.excuses(p, in, seq, violates, learning) {
-		p.resume(t, before, in.history.at(seq).t.To)
+		p.resume(t, before, st.t.To)
 		return
 	}
 	if !violates {

@@ -101,6 +101,7 @@ func (st heldStep) size() int {
 	for _, id := range st.cmd.GetAfter() {
 		n += len(id)
 	}
+	n += st.cmd.GetObservation().SizeVT()
 	for _, name := range st.cmd.GetSpecs() {
 		n += len(name)
 	}
@@ -194,10 +195,11 @@ func (s *Shard) findCauses(rec *record, after []string) (c causes) {
 		case id == spec.Initialisation && live != nil:
 		case id == spec.Initialisation:
 			c.missing = append(c.missing, id)
-		case live != nil && live.initRequest == id:
-			c.last = max(c.last, 1)
 		case found && live != nil && e.Incarnation == live.incarnation && e.Kind != requests.Delete:
 			c.last = max(c.last, e.Seq)
+		case live != nil && live.initRequest == id:
+			c.last = max(c.last, 1)
+		case found && e.Effect == effectSkipped: // it has arrived, and belongs to no instance
 		case found, live == nil && s.forgotten(w, id):
 			c.gone = id
 		case !s.forgotten(w, id):
@@ -205,6 +207,20 @@ func (s *Shard) findCauses(rec *record, after []string) (c causes) {
 		}
 	}
 	return c
+}
+
+// heldBefore answers a request whose id is that of a held step.
+func (s *Shard) heldBefore(key Key, rec *record, c *statev1.Step, body requests.Body) (res Result, done bool) {
+	st, waits := s.heldBy(key).find(c.GetRequestId())
+	switch {
+	case !waits:
+		return Result{}, false
+	case !body.Is(s.stepBody(st.cmd).Hash):
+		return reused(c.GetRequestId()), true
+	}
+	first := s.heldAnswer(rec, key, st)
+	first.Duplicate = true
+	return Result{Value: first}, true
 }
 
 // hold stores a step that arrived before the steps that it follows from.
@@ -233,7 +249,8 @@ func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 	s.activityOf(res.Spec).Held++
 	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in
 	// turn have waited for the new step to arrive. Then release can end both holds now.
-	if took := s.release(key, ""); len(took) > 0 {
+	took := s.release(key, "")
+	if _, waits := s.heldBy(key).find(c.GetRequestId()); len(took) > 0 || !waits && c.GetObservation() != nil && s.record(key) != nil {
 		rec = s.record(key)
 		if e, found := rec.window.Find(c.GetRequestId()); found {
 			res = s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})
@@ -283,8 +300,8 @@ func (s *Shard) release(key Key, id string) (took []StepRef) {
 			ready = s.unholdUnsure(key)
 		}
 		for _, st := range ready {
-			if ref, ok := s.takeHeld(key, st); ok {
-				took = append(took, ref)
+			if refs, ok := s.takeHeld(key, st); ok {
+				took = append(took, refs...)
 				ids = append(ids, st.cmd.GetRequestId())
 			}
 		}
@@ -328,30 +345,41 @@ func (s *Shard) unholdUnsure(key Key) []heldStep {
 	})
 }
 
-// takeHeld gives a held step the next number of its instance, or else records it as lost.
-func (s *Shard) takeHeld(key Key, st heldStep) (StepRef, bool) {
+// takeHeld gives a held step the next number of its instance, or else records it as lost. took is empty for an
+// observation that turns out to be no step.
+func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	rec := s.record(key)
 	c := s.findCauses(rec, st.cmd.GetAfter())
 	live := rec != nil && rec.live != nil
-	reason := typesv1.LossReason_LOSS_REASON_STATE_NEEDED
+	reason, o := typesv1.LossReason_LOSS_REASON_STATE_NEEDED, st.cmd.GetObservation()
 	switch incarnation := st.cmd.GetIncarnation(); {
 	case c.gone != "", incarnation != 0 && (!live || incarnation != rec.live.incarnation):
 		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
-	case !live:
+	case !live && o.GetMode() == statev1.Observation_MODE_UNSPECIFIED:
 		reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
-	case outside(rec, st.cmd.GetSpecs()) != nil:
+	case live && outside(rec, st.cmd.GetSpecs()) != nil:
 		reason = typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED
+	case live && o.GetSpec() != "" && o.GetSpec() != rec.spec.Name:
+		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
 	default:
-		res := s.takeStep(rec, st.cmd, s.stepBody(st.cmd), c, st.at)
-		if res.Err == nil {
-			return res.Value.(*StepResult).Ref, true
+		take := s.takeStep
+		if o != nil {
+			take = s.observe
 		}
-		if res.Err.Reason == typesv1.Reason_REASON_MODEL_LIMIT {
+		res := take(key, rec, st.cmd, stepRequest(st.cmd, s.stepBody(st.cmd), c, st.at))
+		switch stored, _ := res.Value.(*StepResult); {
+		case stored != nil && stored.Effect >= typesv1.Effect_EFFECT_UNCHANGED:
+			return nil, true
+		case stored != nil:
+			return []StepRef{stored.Ref}, true
+		case res.Err.Reason == typesv1.Reason_REASON_MODEL_LIMIT:
 			reason = typesv1.LossReason_LOSS_REASON_MODEL_LIMIT
+		case !live:
+			reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
 		}
 	}
 	s.lose(rec, key, st, reason)
-	return StepRef{}, false
+	return nil, false
 }
 
 // Released returns the held steps that got a sequence number because this step arrived.
@@ -395,12 +423,12 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 		}
 		st := h.steps[i]
 		s.setHeld(key, slices.Delete(slices.Clone(h.steps), i, i+1))
-		ref, ok := s.takeHeld(key, st)
+		took, ok := s.takeHeld(key, st)
 		if !ok {
 			res.Lost++
 			continue
 		}
-		res.Took = append(append(res.Took, ref), s.release(key, st.cmd.GetRequestId())...)
+		res.Took = slices.Concat(res.Took, took, s.release(key, st.cmd.GetRequestId()))
 	}
 }
 

@@ -48,7 +48,7 @@ const LevelBehind = 4
 // and timeouts with their instances, asks the specification which states are terminal, and makes room for new deviations.
 const LevelLookup = 5
 
-// LevelRules is the first feature level with the data of steps, rules, timeouts by state, and withdrawn timeouts.
+// LevelRules is the first feature level with the data of steps, rules, timeouts by state, withdrawn timeouts, and observations.
 const LevelRules = 7
 
 // maxTime bounds the clock of a machine, so that adding any of its durations to

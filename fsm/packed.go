@@ -25,6 +25,7 @@ const maxPacked = 32
 type packer struct {
 	specs       numbering[SpecKey]
 	transitions numbering[model.Transition]
+	sources     numbering[string]
 	judgements  dictionary[typesv1.Judgement, *typesv1.Judgement]
 	violations  dictionary[statev1.RunViolationRecord, *statev1.RunViolationRecord]
 	buf         []byte
@@ -64,6 +65,8 @@ const (
 	packedRare
 	packedRules
 	packedOverdue
+	// packedObserved is set for a record with positions or an adopted instance.
+	packedObserved
 )
 
 // Flags of a packed request, beside its kind.
@@ -74,6 +77,9 @@ const (
 	// packedStep is set when the history has the step of the request, with the same values.
 	packedStep   = 1 << 4
 	packedBroken = 1 << 5
+	// packedEffect is set when a byte with the effect follows.
+	packedEffect         = 1 << 6
+	packedAfterForbidden = 1 << 7
 )
 
 // pack returns the packed form of a record without its key. ok is false for a record that must stay as it is: a long
@@ -100,6 +106,7 @@ func (p *packer) pack(r *record) (packed string, ok bool) {
 			flags |= packedInit
 		}
 	}
+	flags |= byte(flagIf(r.positions != nil || in != nil && in.adopted, packedObserved))
 	b := append(p.buf[:0], flags)
 	b = binary.AppendUvarint(b, spec)
 	b = binary.AppendUvarint(b, r.incarnation)
@@ -109,6 +116,9 @@ func (p *packer) pack(r *record) (packed string, ok bool) {
 	}
 	if b, ok = packWindow(b, r); !ok {
 		return "", false
+	}
+	if flags&packedObserved != 0 {
+		b = p.packObserved(b, r, r.lastChange())
 	}
 	if flags&packedRare != 0 {
 		b, _ = proto.MarshalOptions{}.MarshalAppend(b, &statev1.InstanceRecord{Lost: r.lost, Earlier: r.earlier}) // never fails
@@ -159,14 +169,16 @@ func packWindow(b []byte, r *record) ([]byte, bool) {
 			return nil, false
 		}
 		var id [16]byte
-		flags := byte(e.Kind) | byte(flagIf(e.Broken, packedBroken))
+		flags := byte(e.Kind) | byte(flagIf(e.Broken, packedBroken)|flagIf(e.Effect != 0, packedEffect)|flagIf(e.AfterForbidden, packedAfterForbidden))
 		if requests.ParseUUID(&id, e.ID) {
 			flags |= packedUUID
 		}
 		if known, ok := r.live.request(e.Kind, e.Seq); ok && known.SameStep(e) {
 			flags |= packedStep
 		}
-		b = append(b, flags)
+		if b = append(b, flags); e.Effect != 0 {
+			b = append(b, e.Effect)
+		}
 		if flags&packedUUID != 0 {
 			b = append(b, id[:]...)
 		} else {
@@ -210,7 +222,7 @@ func (p *packer) unpack(key Key, packed string) *record {
 	if flags&packedLive == 0 {
 		r := &record{key: key, spec: *p.specs.values[u.uvarint()], incarnation: u.uvarint(), deletedAt: u.varint()}
 		u.window(r)
-		u.rare(r, flags)
+		p.unpackRest(&u, r, flags)
 		return r
 	}
 	r, in := newInstance()
@@ -245,7 +257,7 @@ func (p *packer) unpack(key Key, packed string) *record {
 		in.state = in.history.at(in.seq).t.To // which does not keep the packed string in memory
 	}
 	u.window(r)
-	u.rare(r, flags)
+	p.unpackRest(&u, r, flags)
 	if flags&packedInit != 0 && r.window.Len() > 0 {
 		first := r.window.At(0)
 		in.initRequest, in.initHash = first.ID, first.Hash
@@ -326,6 +338,10 @@ func (u *unpacker) window(r *record) {
 	for range n {
 		flags := u.take(1)[0]
 		kind := requests.Kind(flags & packedKind)
+		var did effect
+		if flags&packedEffect != 0 {
+			did = u.take(1)[0]
+		}
 		var id string
 		if flags&packedUUID != 0 {
 			start := ids.Len()
@@ -342,13 +358,17 @@ func (u *unpacker) window(r *record) {
 			e = requests.Request{Kind: kind, Seq: seq, At: before.At + u.varint(), Incarnation: r.incarnation + uint64(u.varint()), Verdict: typesv1.Verdict(uint32(u.uvarint())), From: u.text()}
 		}
 		e.ID, e.Hash, e.Index, e.Broken = id, hash, index, flags&packedBroken != 0
+		e.Effect, e.AfterForbidden = did, flags&packedAfterForbidden != 0
 		r.window.Push(e)
 		before = e
 	}
 }
 
-// rare reads the lost steps and the earlier versions, which end a record.
-func (u *unpacker) rare(r *record, flags byte) {
+// unpackRest reads the positions, the lost steps and the earlier versions, which end a record.
+func (p *packer) unpackRest(u *unpacker, r *record, flags byte) {
+	if flags&packedObserved != 0 {
+		p.unpackObserved(u, r, r.lastChange())
+	}
 	if flags&packedRare != 0 {
 		rest := &statev1.InstanceRecord{}
 		_ = proto.Unmarshal([]byte(u.data), rest) // never fails: pack has encoded it

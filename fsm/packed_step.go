@@ -12,7 +12,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Flags of a packed step; its verdict lies above them.
+// Flags of a packed step. Above them lie the lowest bit of its verdict, its kind, and the rest of the verdict: so a usual step
+// needs one byte.
 const (
 	stepEventTime = 1 << iota
 	stepJudged
@@ -46,7 +47,8 @@ func flagIf(set bool, flag uint64) uint64 {
 
 // packStep packs a step of a history. before is the step before it, or has only a time.
 func (p *packer) packStep(b []byte, h *history, st, before *step) []byte {
-	b = binary.AppendUvarint(b, uint64(uint32(st.verdict))<<stepFlagBits|
+	verdict := uint64(uint32(st.verdict))
+	b = binary.AppendUvarint(b, (verdict&1|uint64(st.kind)<<1|verdict>>1<<9)<<stepFlagBits|
 		flagIf(st.eventTime != 0, stepEventTime)|flagIf(st.judgement != nil, stepJudged)|flagIf(st.origin != nil, stepOrigin)|flagIf(st.timedOut, stepTimedOut)|
 		flagIf(st.data != "", stepData)|flagIf(st.findings != nil, stepFindings))
 	b = p.packTransition(b, st.t, before.t, st.verdict == typesv1.Verdict_VERDICT_OK)
@@ -75,7 +77,8 @@ func (p *packer) packStep(b []byte, h *history, st, before *step) []byte {
 // unpackStep reads the next step of a history that has the steps before it.
 func (p *packer) unpackStep(u *unpacker, h *history, before *step) step {
 	flags := u.uvarint()
-	st := step{verdict: typesv1.Verdict(uint32(flags >> stepFlagBits)), timedOut: flags&stepTimedOut != 0}
+	above := flags >> stepFlagBits
+	st := step{verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), kind: stepKind(above >> 1), timedOut: flags&stepTimedOut != 0}
 	st.t, st.time = p.unpackTransition(u, before.t), before.time+u.varint()
 	if flags&stepEventTime != 0 {
 		st.eventTime = st.time + u.varint()

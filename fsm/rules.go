@@ -32,6 +32,10 @@ func (s *Shard) ruleStep(p *specState, in *instance, seq uint64, req *request) r
 		Seq: seq, From: kept.t.From, Action: kept.t.Action, To: kept.t.To, Now: kept.time, Arrived: req.arrived, EventTime: req.eventTime,
 		Data: req.data, Meta: in.meta, MissingCauses: req.missing,
 	}
+	if kept.kind.afterGap() {
+		from, to := st.From, st.To
+		st.Gap = func(action string) bool { return p.gapBetween(from, to).mayHave(action) }
+	}
 	if in.rules.GetEventClock() {
 		st.Idle = s.idleLimit(p, st.To)
 	}
@@ -140,16 +144,17 @@ func rejectsRule(p *typesv1.ErrorPolicy) bool {
 	return p.GetRule() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 }
 
-// withdrawTimeout withdraws the transition timeout of an instance if the step that is about to be added was in time.
+// withdrawTimeout withdraws the transition timeout of an instance if the step that is about to be added was in time, or
+// stands for steps that may have been.
 func (s *Shard) withdrawTimeout(p *specState, key Key, in *instance, req *request) {
-	if s.level < LevelRules || in.timedOut != in.seq || !in.history.has(in.seq) || req.eventTime == 0 {
+	if s.level < LevelRules || in.timedOut != in.seq || !in.history.has(in.seq) || req.eventTime == 0 && !req.step.afterGap() {
 		return
 	}
 	last, within := in.history.at(in.seq), time.Duration(p.rules.timeout)
 	if in.seq == in.migrated && !last.timedOut { // the migration did not report it
 		return
 	}
-	if time.Unix(0, req.eventTime).Sub(time.Unix(0, cmp.Or(last.eventTime, last.time))) > within {
+	if !req.step.afterGap() && time.Unix(0, req.eventTime).Sub(time.Unix(0, cmp.Or(last.eventTime, last.time))) > within {
 		return
 	}
 	f := &typesv1.Finding{

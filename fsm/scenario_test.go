@@ -183,7 +183,7 @@ func describe(r Result) string {
 		if v.Held != nil {
 			line += ", " + heldText(v.Held)
 		}
-		return line + tookText(v.Released())
+		return line + tookText(v.Released()) + observedText(v.Effect, v.Kind, v.Outcome, v.Judgement)
 	case *EndHoldResult:
 		return fmt.Sprintf("end of holds: %d lost%s", v.Lost, tookText(v.Took))
 	case *DeleteResult:

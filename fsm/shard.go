@@ -44,6 +44,8 @@ type Shard struct {
 	restore    restore
 	// erasedBegins takes the place of tombstones for erased instances.
 	erasedBegins erasedBegins
+	// marks stand for the positions of identifiers that are gone.
+	marks sourceMarks
 	// deadlines has the groups of instances that have a deadline. It is computed from the records, so snapshots
 	// leave it out.
 	deadlines *btree.BTreeG[deadlineGroup]
@@ -72,7 +74,7 @@ func NewShard() *Shard {
 
 func (s *Shard) reset() {
 	s.applied, s.now, s.ledTerm, s.stage = 0, 0, 0, stage.Stage{}
-	s.records = newRecords()
+	s.records, s.marks = newRecords(), newSourceMarks()
 	s.expiring = newTree(expiry.less)
 	s.specs, s.tallies = map[SpecKey]*specState{}, tally.Counts{}
 	s.awaiting = newTree(func(a, b *awaitingStep) bool { return a.ref.Compare(b.ref) < 0 })
@@ -99,6 +101,8 @@ type record struct {
 	lost []*statev1.LostStepRecord
 	// earlier has the versions from which the last instance was migrated. It is replaced, never changed.
 	earlier []*statev1.EarlierVersion
+	// positions outlive the instance, like the window.
+	positions *positions
 	// slot is where the record is stored, or where it was packed. It is nil for a new record.
 	slot *slot
 	// opened is in records.recent. It is nil if the record cannot be packed. idle is set when the record may be packed,
@@ -129,6 +133,8 @@ type instance struct {
 	history history
 	// offModel is set once a step was a deviation, and stays set.
 	offModel bool
+	// adopted is set if the instance was first seen in the middle of its life.
+	adopted bool
 	// worst is the worst conformance of the steps from LevelLookup on; it is empty if all were ok.
 	worst string
 	// timedOut is the sequence number of the last step whose timeout was reported, 0 for none.
@@ -153,8 +159,8 @@ func (in *instance) ref(key Key) StepRef {
 
 // expiry is the place of a tombstone in the order in which the shard forgets tombstones.
 type expiry struct {
-	// untimed is set when the tombstone remembers a request whose id does not carry a time. Only the tombstone
-	// keeps such a request from being applied again, so the shard never forgets this tombstone early.
+	// untimed is set when the tombstone remembers a request whose id does not carry a time, or a position that is not
+	// global. Only the tombstone keeps such a request from being applied again, so the shard never forgets this tombstone early.
 	untimed bool
 	// at is the time that record.lastRequest returns. It does not depend on the setting for how long tombstones are
 	// kept.
@@ -235,6 +241,9 @@ func (s *Shard) applyCommand(cmd *statev1.Command) Result {
 		}
 		return s.applyInit(kind.InitInstance)
 	case *statev1.Command_Step:
+		if kind.Step.GetObservation() != nil {
+			return s.applyObservation(kind.Step)
+		}
 		return s.applyStep(kind.Step)
 	case *statev1.Command_RecordVerdict:
 		s.markIfErased(kind.RecordVerdict.GetStep().GetKey())
@@ -329,6 +338,7 @@ func (s *Shard) expire(commands int) {
 			s.retention.forgotten = max(s.retention.forgotten, e.at)
 		}
 		s.expiring.Delete(e)
+		s.marks.keep(r.key, r.spec.Name, 0, r.positions.all())
 		s.remove(r)
 		removed++
 	}
@@ -361,7 +371,7 @@ func (s *Shard) tooMany(e expiry) bool {
 
 // expiry returns the place of a tombstone in the queue.
 func (r *record) expiry() expiry {
-	return expiry{untimed: r.window.Untimed(), at: r.lastRequest(), key: r.key}
+	return expiry{untimed: r.window.Untimed() || r.positions.anyLocal(), at: r.lastRequest(), key: r.key}
 }
 
 // lastRequest returns the time of the newest request that a tombstone remembers. If the clock of a client is fast,

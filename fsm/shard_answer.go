@@ -18,7 +18,7 @@ func (s *Shard) outOfSequence(rec *record, want uint64, id string, asked model.T
 		past := want < inst.history.first
 		if !past && inst.history.has(want) {
 			st := inst.history.at(want)
-			past = st.t.Action == asked.Action && (asked.To == "" || st.t.To == asked.To)
+			past = (st.t.Action == asked.Action || asked.Action == "") && (asked.To == "" || st.t.To == asked.To)
 		}
 		if past {
 			return Result{Value: s.firstAnswer(rec, s.recall(rec, requests.Step, want), asked)}
@@ -99,10 +99,15 @@ func (s *Shard) firstAnswer(rec *record, e requests.Request, asked model.Transit
 
 // answer is firstAnswer for a result that the caller provides.
 func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked model.Transition) {
+	if e.Kind == requests.Observe {
+		s.answerNoStep(res, rec.key, rec, e)
+		res.Duplicate = true
+		return
+	}
 	*res = StepResult{
 		Ref:  StepRef{Key: rec.key, Incarnation: e.Incarnation, Seq: e.Seq},
 		From: e.From, Action: asked.Action, State: asked.To,
-		Verdict: e.Verdict, Duplicate: true, Index: e.Index,
+		Verdict: e.Verdict, Duplicate: true, Index: e.Index, Effect: typesv1.Effect(e.Effect),
 	}
 	if e.Kind == requests.Init {
 		// For an initialisation, e.from is the initial state, not a state before the step. So the answer has no From, and
@@ -120,6 +125,8 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 	live := inst != nil && inst.incarnation == e.Incarnation
 	if live {
 		run = inst.trail
+	} else {
+		inst = nil
 	}
 	if e.Incarnation == rec.incarnation {
 		res.Spec = rec.spec
@@ -139,9 +146,13 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 	if live && inst.history.has(e.Seq) {
 		st := inst.history.at(e.Seq)
 		res.From, res.Action, res.State, res.Verdict = st.t.From, st.t.Action, st.t.To, st.verdict
+		res.Kind = typesv1.StepKind(st.kind)
 		res.Outcome, res.Judgement = sp.outcomeAt(&inst.history, run, e.Seq)
 	} else {
 		res.Conformance = sp.recalled(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
+	}
+	if e.AfterForbidden {
+		sp.blameStepBefore(res, inst, run)
 	}
 	res.Rejected = sp.rejects(res)
 	if live && inst.history.has(e.Seq) {
@@ -154,6 +165,19 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 	if res.Judgement != nil || res.Rejected || res.Allowed || res.RunViolation.GetFoundSeq() == e.Seq {
 		s.addContext(rec, res)
 	}
+}
+
+func noInstance(key Key) Result {
+	return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
+}
+
+func otherIncarnation(rec *record, asked uint64) Result {
+	return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.key.ID, asked, rec.live.incarnation)
+}
+
+func causeGone(key Key, cause string) Result {
+	return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
 }
 
 func reused(id string) Result {

@@ -22,6 +22,8 @@ type derived struct {
 
 	// forbidding has the judgements that forbidden steps share, by reason. It belongs to the goroutine that calls Apply.
 	forbidding map[string]*typesv1.Judgement
+	// gaps has results of gapBetween. It belongs to that goroutine too.
+	gaps map[[2]string]gap
 }
 
 // differences counts the transitions that only the specification has, and those that only the model has.

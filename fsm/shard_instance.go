@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"maps"
-	"slices"
 	"strconv"
 
 	"github.com/spexio/spex/fsm/requests"
@@ -18,6 +16,9 @@ type StepResult struct {
 	// From is empty for an initialisation. It is also empty for a duplicate if neither the history nor the
 	// request window has the step any longer.
 	From, Action, State string
+	// Effect is what the request did. From EFFECT_UNCHANGED on it stored no step, and Ref is the last step of the instance, if any.
+	Effect typesv1.Effect
+	Kind   typesv1.StepKind
 	Outcome
 	Verdict   typesv1.Verdict
 	Judgement *typesv1.Judgement
@@ -51,77 +52,6 @@ type DeleteResult struct {
 	Index              uint64
 }
 
-func (s *Shard) applyInit(c *statev1.InitInstance) Result {
-	key := KeyOf(c.GetKey())
-	body := s.initBody(c)
-	rec := s.record(key)
-	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
-		return reused(c.GetRequestId())
-	}
-	if rec != nil {
-		if rec.live != nil && c.GetRequestId() != "" && rec.live.initRequest == c.GetRequestId() {
-			if !body.Is(rec.live.initHash) {
-				return reused(c.GetRequestId())
-			}
-			first, ok := rec.window.Find(c.GetRequestId())
-			if !ok {
-				first = s.recall(rec, requests.Init, 1)
-			}
-			return Result{Value: s.firstAnswer(rec, first, model.Init(""))}
-		}
-		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Init, body, model.Init(c.GetInitialState())); done {
-			return res
-		}
-		if rec.live != nil {
-			return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
-				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first", key.ID, rec.live.spec.Name, rec.live.seq)
-		}
-	}
-	if s.forgotten(&requests.Window{}, c.GetRequestId()) {
-		return forgotten(c.GetRequestId())
-	}
-	sp, err := s.specForNew(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
-	if err != nil {
-		return Result{Err: err}
-	}
-	if sp.mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
-		return refuse(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
-			"the specification %q has no implementation model and does not allow learning one: import a model, or set on_missing_model: learn", c.GetSpec())
-	}
-	state := c.GetInitialState()
-	if state == "" {
-		state = sp.definition.GetInitialState()
-	}
-	if state == "" {
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification %q has no transitions and so no initial state: name the state to begin in", c.GetSpec())
-	}
-	incarnation := s.nextIncarnation()
-	if rec != nil {
-		// One entry may begin several instances with the identifier, one after another. Each needs its own
-		// incarnation.
-		incarnation = max(incarnation, rec.incarnation+1)
-	}
-	inst := &instance{incarnation: incarnation, spec: sp.key, createdAt: s.now, history: history{first: 1}, initRequest: c.GetRequestId(), initHash: body.Hash}
-	for _, k := range slices.Sorted(maps.Keys(c.GetMeta())) {
-		inst.meta = append(inst.meta, &statev1.MetaEntry{Key: k, Value: c.GetMeta()[k]})
-	}
-	if c.GetEventClock() {
-		inst.rules = &statev1.RuleState{EventClock: true}
-	}
-	next := &record{key: key, live: inst, incarnation: inst.incarnation, spec: inst.spec}
-	if rec != nil {
-		next.window, next.lost = rec.window, rec.lostFor(sp.key.Name)
-	}
-	res := s.storeStep(next, sp, model.Init(state), request{id: c.GetRequestId(), kind: requests.Init, hash: body.Hash, given: given{eventTime: c.GetEventTime()}, arrived: s.now})
-	if res.Err == nil {
-		s.live++
-		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: inst.spec.Proto(), Step: inst.ref(key).Proto(), State: state})
-		s.beginHolds(next)
-		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
-	}
-	return res
-}
-
 func (s *Shard) applyStep(c *statev1.Step) Result {
 	key := KeyOf(c.GetKey())
 	rec := s.record(key)
@@ -136,13 +66,8 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 			return res
 		}
 	}
-	if st, waits := s.heldBy(key).find(c.GetRequestId()); waits {
-		if !body.Is(s.stepBody(st.cmd).Hash) {
-			return reused(c.GetRequestId())
-		}
-		res := s.heldAnswer(rec, key, st)
-		res.Duplicate = true
-		return Result{Value: res}
+	if res, done := s.heldBefore(key, rec, c, body); done {
+		return res
 	}
 	if rec == nil && s.forgotten(&requests.Window{}, c.GetRequestId()) { // else seenBefore has checked it
 		return forgotten(c.GetRequestId())
@@ -153,59 +78,72 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 	}
 	switch {
 	case follows.gone != "":
-		return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", follows.gone, key.ID)
+		return causeGone(key, follows.gone)
 	case len(follows.missing) > 0 && (rec == nil || rec.live == nil) && c.GetIncarnation() == 0:
 		return s.hold(rec, key, c)
 	case rec == nil || rec.live == nil:
-		return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
-	}
-	inst := rec.live
-	if c.GetIncarnation() != 0 && c.GetIncarnation() != inst.incarnation {
-		return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
-			"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", key.ID, c.GetIncarnation(), inst.incarnation)
-	}
-	if len(follows.missing) > 0 {
+		return noInstance(key)
+	case c.GetIncarnation() != 0 && c.GetIncarnation() != rec.live.incarnation:
+		return otherIncarnation(rec, c.GetIncarnation())
+	case len(follows.missing) > 0:
 		return s.hold(rec, key, c)
 	}
-	if want := c.GetExpectedSeq(); want != 0 && want != inst.seq+1 {
-		return s.outOfSequence(rec, want, c.GetRequestId(), asked)
+	if res, done := s.outOfOrder(rec, c); done {
+		return res
 	}
-	if c.GetBehind() != "" {
-		before, found := rec.window.Find(c.GetBehind())
-		if !found || before.Incarnation != inst.incarnation || before.Seq != inst.seq || c.GetBehindHash() != 0 && c.GetBehindHash() != before.Hash {
-			err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "another request has stored the step %d of the instance %q, before the step that was sent with this one", inst.seq, key.ID)
-			err.CurrentSeq = inst.seq
-			return Result{Err: err}
-		}
-	}
-	res := s.takeStep(rec, c, body, follows, s.now)
+	res := s.takeStep(key, rec, c, stepRequest(c, body, follows, s.now))
 	if res.Err == nil {
 		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
 	}
 	return res
 }
 
-// takeStep adds a step to a live instance. follows has what the shard knows of the causes of the step. If the
-// step names no state, the specification decides where the action leads.
-func (s *Shard) takeStep(rec *record, c *statev1.Step, body requests.Body, follows causes, arrived int64) Result {
+// outOfOrder answers a step that would not get the place in the history that its command asks for.
+func (s *Shard) outOfOrder(rec *record, c *statev1.Step) (res Result, done bool) {
+	inst := rec.live
+	if want := c.GetExpectedSeq(); want != 0 && want != inst.seq+1 {
+		return s.outOfSequence(rec, want, c.GetRequestId(), model.Transition{Action: c.GetAction(), To: c.GetToState()}), true
+	}
+	if c.GetBehind() != "" {
+		before, found := rec.window.Find(c.GetBehind())
+		if !found || before.Incarnation != inst.incarnation || before.Seq != inst.seq || c.GetBehindHash() != 0 && c.GetBehindHash() != before.Hash {
+			err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "another request has stored the step %d of the instance %q, before the step that was sent with this one", inst.seq, rec.key.ID)
+			err.CurrentSeq = inst.seq
+			return Result{Err: err}, true
+		}
+	}
+	return Result{}, false
+}
+
+// takeStep adds a step to a live instance. If the step names no state, the specification decides where the action leads.
+func (s *Shard) takeStep(key Key, rec *record, c *statev1.Step, req request) Result {
 	sp := s.spec(rec.live.spec)
 	t := model.Transition{From: rec.live.state, Action: c.GetAction(), To: c.GetToState()}
 	if t.To == "" {
 		var err *Error
-		if t.To, err = s.targetOf(sp, rec, t.Action); err != nil {
+		if t.To, err = s.targetFrom(sp, key, t.From, t.Action); err != nil {
 			return Result{Err: err}
 		}
 	}
-	return s.storeStep(s.records.own(rec), sp, t, request{
+	return s.storeStep(s.records.own(rec), sp, t, req)
+}
+
+// stepRequest returns the request of a step. follows has what the shard knows of its causes.
+func stepRequest(c *statev1.Step, body requests.Body, follows causes, arrived int64) request {
+	return request{
 		id: c.GetRequestId(), kind: requests.Step, hash: body.Hash, given: givenBy(c), cause: follows.last, missing: follows.missing,
 		arrived: arrived, quietUntil: c.GetQuietUntil(),
-	})
+	}
 }
 
 type request struct {
 	id   string
 	kind requests.Kind
-	hash uint64
+	// step, effect and afterForbidden belong to observations. admitted is set if the step must not be refused any more.
+	step                     stepKind
+	effect                   effect
+	afterForbidden, admitted bool
+	hash                     uint64
 	given
 	// cause is the number of the last step that this one follows from, 0 for none.
 	cause uint64
@@ -221,18 +159,20 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 	inst := next.live
 	var r ruling
 	var err *Error
-	if s.looksUp(sp) {
+	if req.step.jumps(&t) {
+		r = s.ruleOnJump(sp, inst, t, req)
+	} else if s.looksUp(sp) {
 		r = s.lookUp(sp, inst, t, req)
-	} else if r, err = s.compareWithModel(sp, inst, t, req.cause); err != nil {
+	} else if r, err = s.compareWithModel(sp, inst, t, req); err != nil {
 		return Result{Err: err}
 	}
-	r.time, r.given = s.now, req.given
+	r.time, r.given, r.kind = s.now, req.given, req.step
 	s.unschedule(next.key, inst)
 	s.withdrawTimeout(sp, next.key, inst, &req)
 	inst.seq++
 	inst.state = r.t.To
 	inst.history.append(r.step, historyLimit(sp.definition))
-	if sp.ruleSet.Concerns(inst.rules, t.Action, t.To) {
+	if sp.ruleSet.Concerns(inst.rules, t.Action, t.To) || req.step.afterGap() && sp.ruleSet.Len() > 0 {
 		s.checkRules(sp, next.key, inst, &req)
 	}
 	found := s.advanceRun(sp, inst, r.leaves)
@@ -253,6 +193,7 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 		s.deviate(sp, inst, o)
 	}
 	done := requests.Request{ID: req.id, Hash: req.hash, At: s.now, Kind: req.kind, Incarnation: inst.incarnation, Seq: inst.seq, From: st.t.From, Verdict: st.verdict, Index: s.applied, Broken: st.findings.broken()}
+	done.Effect, done.AfterForbidden = req.effect, req.afterForbidden
 	if req.kind == requests.Init {
 		done.From = st.t.To
 	}
@@ -262,7 +203,7 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 	s.put(next)
 	res := s.answers.next(s.unread)
 	if s.unread {
-		*res = StepResult{Ref: ref}
+		*res = StepResult{Ref: ref, Effect: typesv1.Effect(req.effect)}
 		return Result{Value: res}
 	}
 	s.answer(res, next, done, t)
@@ -306,13 +247,9 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	if next.live != nil && (c.GetIncarnation() == 0 || c.GetIncarnation() == next.incarnation) &&
 		(c.GetLastSeq() == 0 || c.GetLastSeq() == next.live.seq) {
 		res.Deleted, res.Incarnation = true, next.incarnation
-		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: next.spec.Proto(), Step: next.live.ref(key).Proto(), State: next.live.state})
 		// A seq of 0 in the window means that there was nothing to delete.
 		done.Incarnation, done.Seq = next.incarnation, next.live.seq
-		s.keepInit(next, &next.window)
-		s.unschedule(key, next.live)
-		next.live, next.lost, next.deletedAt = nil, nil, s.now
-		s.live--
+		s.endInstance(next)
 	}
 	if c.GetRequestId() != "" {
 		// The window gets the request even if nothing was deleted: a late retry must not delete an instance that
@@ -327,6 +264,15 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 		s.expiring.Set(next.expiry())
 	}
 	return Result{Value: res}
+}
+
+// endInstance makes a tombstone of a record that the caller owns, and reports the deletion.
+func (s *Shard) endInstance(rec *record) {
+	s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: rec.live.ref(rec.key).Proto(), State: rec.live.state})
+	s.keepInit(rec, &rec.window)
+	s.unschedule(rec.key, rec.live)
+	rec.live, rec.lost, rec.deletedAt = nil, nil, s.now
+	s.live--
 }
 
 // keepInit adds the request that began the live incarnation of a record to the next window of the identifier, if later

@@ -7,7 +7,6 @@ import (
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/spec"
 )
 
 // ruling is what a shard decides about a step before it stores it.
@@ -41,12 +40,12 @@ func (p *specState) find(t model.Transition) *model.Transition {
 
 // compareWithModel rules on a step by a learned model: the model has the step or learns it, or else the step awaits a
 // verdict.
-func (s *Shard) compareWithModel(p *specState, inst *instance, t model.Transition, cause uint64) (ruling, *Error) {
+func (s *Shard) compareWithModel(p *specState, inst *instance, t model.Transition, req request) (ruling, *Error) {
+	cause := req.cause
 	r := ruling{step: step{t: p.find(t), verdict: typesv1.Verdict_VERDICT_OK}, leaves: s.learnsForbidden(p, t)}
 	if r.t == nil && p.mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
-		if p.full() {
-			return r, Errorf(typesv1.Reason_REASON_MODEL_LIMIT,
-				"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count", p.key.Name, spec.MaxModelTransitions)
+		if err := s.roomToLearn(p, t, req.step); err != nil && !req.admitted {
+			return r, err
 		}
 		r.t = s.learn(p.key, t)
 	}

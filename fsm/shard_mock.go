@@ -1,9 +1,6 @@
 package fsm
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -40,22 +37,15 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 	if c.GetState() == "" {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request names no state: name the state of the mocked instance")
 	}
-	next := &record{key: key, incarnation: s.nextIncarnation(), spec: sp.key}
-	if rec != nil {
-		// One entry may mock the same identifier more than once. Each instance needs its own incarnation.
-		next.incarnation, next.window = max(s.nextIncarnation(), rec.incarnation+1), rec.window
-		if rec.live != nil {
-			s.keepInit(rec, &next.window)
-			s.unschedule(key, rec.live)
-			s.live--
-		} else {
-			next.lost = rec.lostFor(sp.key.Name)
-		}
+	next := s.nextRecord(key, rec, sp, c.GetMeta(), false)
+	if rec.instance() != nil {
+		s.keepInit(rec, &next.window)
+		s.unschedule(key, rec.live)
+		s.live--
+		next.lost = nil
 	}
-	next.live = &instance{incarnation: next.incarnation, spec: sp.key, createdAt: s.now, seq: 1, state: c.GetState(), history: history{first: 2}, rules: sp.ruleSet.Unknown()}
-	for _, k := range slices.Sorted(maps.Keys(c.GetMeta())) {
-		next.live.meta = append(next.live.meta, &statev1.MetaEntry{Key: k, Value: c.GetMeta()[k]})
-	}
+	s.keepPositionsOf(rec, sp.key)
+	next.live.seq, next.live.state, next.live.history.first, next.live.rules = 1, c.GetState(), 2, sp.ruleSet.Unknown()
 	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.now, Kind: requests.Mock, Incarnation: next.incarnation, Seq: 1, Verdict: typesv1.Verdict_VERDICT_OK, Index: s.applied}
 	if done.ID != "" {
 		s.remember(&next.window, done)

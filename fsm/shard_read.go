@@ -21,6 +21,7 @@ type InstanceView struct {
 	Seq         uint64
 	State       string
 	OffModel    bool
+	Adopted     bool
 	Awaiting    uint32
 	// FirstKept is the lowest sequence number in the history.
 	FirstKept uint64
@@ -39,18 +40,19 @@ type InstanceView struct {
 	// Conformance is the worst conformance of the steps, also of those that are held.
 	Conformance string
 	// timedOut is the last step whose timeout was reported.
-	timedOut uint64
-	history  history
-	trail    *trail
-	rules    *statev1.RuleState
-	spec     *specState
-	eras     eras
+	timedOut  uint64
+	history   history
+	trail     *trail
+	rules     *statev1.RuleState
+	spec      *specState
+	eras      eras
+	positions *positions
 }
 
 func (s *Shard) viewOf(r *record) *InstanceView {
 	in := r.live
 	v := &InstanceView{
-		spec: s.spec(in.spec), eras: s.erasOf(r),
+		spec: s.spec(in.spec), eras: s.erasOf(r), Adopted: in.adopted, positions: r.positions,
 		Key: r.key, Incarnation: in.incarnation, Spec: in.spec, CreatedAt: time.Unix(0, in.createdAt),
 		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, trail: in.trail, rules: in.rules,
 	}
@@ -382,7 +384,8 @@ func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
 	if r == nil || r.live == nil || r.live.incarnation != ref.Incarnation || !r.live.history.has(ref.Seq) {
 		return nil, false
 	}
-	res := s.firstAnswer(r, requests.Request{Incarnation: ref.Incarnation, Seq: ref.Seq}, model.Transition{})
+	e, _ := r.window.Of(ref.Incarnation, ref.Seq)
+	res := s.firstAnswer(r, requests.Request{Incarnation: ref.Incarnation, Seq: ref.Seq, Effect: e.Effect, AfterForbidden: e.AfterForbidden}, model.Transition{})
 	res.Duplicate = false
 	return res, true
 }

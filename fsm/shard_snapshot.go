@@ -6,6 +6,7 @@ import (
 	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/fsm/versioned"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // recordRun is how many transitions, steps or window entries share one record.
@@ -33,7 +34,7 @@ func (s *Shard) Snapshot() Snapshot {
 	for i, p := range specs {
 		specs[i] = p.clone()
 	}
-	counts := s.tallies.Clone()
+	counts, marks := s.tallies.Clone(), s.marks.tree.Copy()
 	records, awaiting, held, outbox, log := s.records.view(), s.awaiting.Copy(), s.held.Copy(), s.outbox.Copy(), s.reports.Clone()
 	return snapshot.NewView(s.applied, func(emit func(*statev1.Record) error) error {
 		if err := emit(&statev1.Record{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}); err != nil {
@@ -68,6 +69,9 @@ func (s *Shard) Snapshot() Snapshot {
 			if err := emit(&statev1.Record{Kind: &statev1.Record_ErasedRequests{ErasedRequests: batch}}); err != nil {
 				return err
 			}
+		}
+		if err := each(marks, func(m *sourceMark) error { return emit(m.record()) }); err != nil {
+			return err
 		}
 		return log.Each(func(r *statev1.ReportRecord) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Report{Report: r}})
@@ -130,7 +134,7 @@ func (d *deviation) record() *statev1.Record {
 }
 
 func (r *record) records(emit func(*statev1.Record) error) error {
-	rec := &statev1.InstanceRecord{Key: r.key.Proto(), Incarnation: r.incarnation, Spec: r.spec.Proto(), DeletedAt: r.deletedAt, EvictedThrough: r.window.EvictedThrough, Lost: r.lost, Earlier: r.earlier}
+	rec := &statev1.InstanceRecord{Key: r.key.Proto(), Incarnation: r.incarnation, Spec: r.spec.Proto(), DeletedAt: r.deletedAt, EvictedThrough: r.window.EvictedThrough, Lost: r.lost, Earlier: r.earlier, Positions: r.positions.records()}
 	for _, a := range r.window.Ahead() {
 		rec.AheadTimes, rec.AheadHashes = append(rec.AheadTimes, a.Time), append(rec.AheadHashes, a.Hash)
 	}
@@ -138,7 +142,7 @@ func (r *record) records(emit func(*statev1.Record) error) error {
 		rec.Live, rec.Meta, rec.Seq, rec.State = true, in.meta, in.seq, in.state
 		rec.CreatedAt, rec.OffModel, rec.Awaiting = in.createdAt, in.offModel, in.awaiting
 		rec.InitRequestId, rec.InitHash, rec.FirstKept = in.initRequest, in.initHash, in.history.first
-		rec.TimedOutSeq, rec.Conformance, rec.Rules = in.timedOut, in.worst, in.rules
+		rec.TimedOutSeq, rec.Conformance, rec.Rules, rec.Adopted = in.timedOut, in.worst, in.rules, in.adopted
 		in.trail.write(rec)
 	}
 	if err := emit(&statev1.Record{Kind: &statev1.Record_Instance{Instance: rec}}); err != nil {
@@ -155,6 +159,7 @@ func (r *record) records(emit func(*statev1.Record) error) error {
 			e := r.window.At(i)
 			run.Entries = append(run.Entries, &statev1.SeenRecord{
 				RequestId: e.ID, Hash: e.Hash, At: e.At, Kind: uint32(e.Kind), Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.From, Verdict: e.Verdict, Index: e.Index, Broken: e.Broken,
+				Effect: typesv1.Effect(e.Effect), AfterForbidden: e.AfterForbidden,
 			})
 		}
 		if err := emit(&statev1.Record{Kind: &statev1.Record_Window{Window: run}}); err != nil {

@@ -32,7 +32,7 @@ func (s *Shard) Restore(r io.Reader) error {
 	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
 	s.deadlines, s.soonest, s.retention, s.tallies = next.deadlines, next.soonest, next.retention, next.tallies
 	s.restore, s.level, s.lastLevel = next.restore, next.level, next.level
-	s.erased, s.erasedBegins = next.erased, next.erasedBegins
+	s.erased, s.erasedBegins, s.marks.tree = next.erased, next.erasedBegins, next.marks.tree
 	return nil
 }
 
@@ -190,6 +190,8 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.outbox.Set(kind.Outbox)
 	case *statev1.Record_ErasedRequests:
 		b.erasedBegins.add(kind.ErasedRequests)
+	case *statev1.Record_Source:
+		b.marks.restore(kind.Source)
 	case *statev1.Record_Report:
 		b.reports.Restore(kind.Report)
 	default:
@@ -232,7 +234,7 @@ func restoreDeviation(d *statev1.DeviationRecord) *deviation {
 
 // restoreInstance overwrites the lists of spare, unless that is nil.
 func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
-	rec := &record{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), lost: r.GetLost()}
+	rec := &record{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), lost: r.GetLost(), positions: restorePositions(r.GetPositions())}
 	steps := history{first: r.GetFirstKept()}
 	if spare != nil {
 		rec.window, steps.steps = spare.window.Recycled(), spare.live.history.steps.Recycled()
@@ -249,7 +251,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
 		rec.live = &instance{
 			incarnation: r.GetIncarnation(), spec: rec.spec, meta: r.GetMeta(), createdAt: r.GetCreatedAt(),
 			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
-			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(),
+			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(), adopted: r.GetAdopted(),
 		}
 	}
 	rec.setEarlier(r.GetEarlier())
@@ -297,7 +299,7 @@ func (b *shardRestore) restoreWindow(w *statev1.WindowRecord) error {
 		}
 		b.rec.window.Push(requests.Request{
 			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),
-			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(),
+			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: effect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
 		})
 	}
 	return nil

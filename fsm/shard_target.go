@@ -9,18 +9,17 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// targetOf returns the state to which a step leads that names none.
-func (s *Shard) targetOf(p *specState, rec *record, action string) (string, *Error) {
-	from := rec.live.state
+// targetFrom returns the state to which a step leads that names none.
+func (s *Shard) targetFrom(p *specState, key Key, from, action string) (string, *Error) {
 	switch to := s.targets(p, from, action); {
 	case len(to) == 1:
 		return to[0], nil
 	case len(to) > 1:
 		return "", Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
-			"the action %q leads from the state %q of %q to several states: name the one that the instance is in now, %s", action, from, rec.key.ID, wording.List(to, "or"))
+			"the action %q leads from the state %q of %q to several states: name the one that the instance is in now, %s", action, from, key.ID, wording.List(to, "or"))
 	case s.level >= LevelLookup && !s.looksUp(p) && p.leadsOn(from, action):
 		return "", Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
-			"the model has not seen where the action %q leads from the state %q of %q: name the state that the instance is in now", action, from, rec.key.ID)
+			"the model has not seen where the action %q leads from the state %q of %q: name the state that the instance is in now", action, from, key.ID)
 	}
 	return from, nil
 }

@@ -50,7 +50,7 @@ func (p *specState) inWords(t model.Transition, j *typesv1.Judgement) *typesv1.J
 	}
 	j = proto.CloneOf(j)
 	j.Explanation = p.explainReason(t, j.GetReason())
-	if j.GetReason() != model.ReasonAllowed && lookup.Judges(p.definition) {
+	if j.GetReason() != model.ReasonAllowed && j.GetReason() != model.ReasonUnknownTarget && lookup.Judges(p.definition) {
 		actions := p.table().Actions(t.From)
 		j.AllowedActions = actions[:min(len(actions), maxAllowedActions)]
 	}
@@ -66,7 +66,7 @@ func (p *specState) explainReason(t model.Transition, reason string) string {
 	switch {
 	case reason == model.ReasonRunViolation:
 		return fmt.Sprintf("Specification %q does not allow %s after the earlier steps of the instance.", p.key.Name, t)
-	case lookup.Judges(p.definition):
+	case lookup.Judges(p.definition), reason == model.ReasonNoTransition, reason == model.ReasonMissedStep, reason == model.ReasonUnknownTarget:
 		return p.table().Explain(t, reason)
 	case reason == model.ReasonActionNotInSpec:
 		return fmt.Sprintf("Specification %q has no action %q.", p.key.Name, t.Action)

@@ -23,6 +23,7 @@ type step struct {
 	verdict typesv1.Verdict
 	// timedOut is set once the next step has not come in time.
 	timedOut bool
+	kind     stepKind
 	// judgement is immutable. It is nil for a step that needed no judgement.
 	judgement *typesv1.Judgement
 	// origin is immutable. It is nil unless an earlier step explains why this one is forbidden.
@@ -44,6 +45,9 @@ func givenBy(c *statev1.Step) given {
 
 // stepHash covers the fields that a retry must repeat.
 func stepHash(c *statev1.Step, time string) uint64 {
+	if hash, differs := observationHash(c, time); differs {
+		return hash
+	}
 	if c.GetData() != "" {
 		return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time, c.GetData())
 	}
@@ -53,14 +57,14 @@ func stepHash(c *statev1.Step, time string) uint64 {
 func (st *step) record() *statev1.StepRecord {
 	return &statev1.StepRecord{
 		Transition: transitionProto(*st.t), Time: st.time, EventTime: st.eventTime, Verdict: st.verdict, Judgement: st.judgement, Origin: st.origin, TimedOut: st.timedOut,
-		Data: string(st.data), Findings: st.findings.List(),
+		Data: string(st.data), Findings: st.findings.List(), Kind: typesv1.StepKind(st.kind),
 	}
 }
 
 func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
 	return step{
 		t: t, time: r.GetTime(), given: given{eventTime: r.GetEventTime(), data: rules.Data(r.GetData())},
-		verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut(), findings: findingsOf(r.GetFindings()),
+		verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut(), findings: findingsOf(r.GetFindings()), kind: stepKind(r.GetKind()),
 	}
 }
 
@@ -68,6 +72,7 @@ func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
 type StepView struct {
 	Seq                 uint64
 	From, Action, State string
+	Kind                typesv1.StepKind
 	Time                time.Time
 	// EventTime is zero when the caller gave none.
 	EventTime time.Time
@@ -89,7 +94,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 		return StepView{}, false
 	}
 	st := v.history.at(seq)
-	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
+	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Kind: typesv1.StepKind(st.kind), Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
 	p, run := v.eras.at(seq, v.spec, v.trail)
 	s.Outcome, s.Judgement = p.outcomeAt(&v.history, run, seq)
 	p.addFindings(&s.Outcome, st, v.Key.ID, v.eras)
@@ -101,7 +106,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 // HeldView is a step that is stored and waits for the steps that it follows from.
 type HeldView struct {
 	RequestID string
-	// State is empty when the specification decides where the action leads.
+	// Action is empty when the step names only its state. State is empty when the specification decides where the action leads.
 	Action, State string
 	// WaitsFor has the request ids that have not arrived.
 	WaitsFor []string

@@ -115,14 +115,20 @@ func (t *Trial) try(old stored) (Tried, error) {
 		st := h.at(seq)
 		t.advance(rec, st.time, old.restored)
 		step := model.Transition{From: in.state, Action: st.t.Action, To: st.t.To}
-		if stateless(seq) {
+		kind := st.kind
+		switch {
+		case (kind == stepInferred || kind == stepMissed) && step.From == step.To: // the step before leads here now
+			step.Action, kind = spec.Resync, stepResynced
+		case kind == stepInferred:
+			step.Action = t.spec.actionBetween(step.From, step.To)
+		case kind == stepReported && stateless(seq):
 			if to, err := t.target(rec, step.Action); err != nil {
 				refused = append(refused, Difference{Kind: wouldRefuse, Seq: seq, Transition: step, Why: err.Message})
 			} else if to != "" {
 				step.To = to
 			}
 		}
-		req := request{given: st.given, arrived: st.time, cause: st.judgement.GetCauseSeq(), missing: st.judgement.GetMissingCauses()}
+		req := request{step: kind, given: st.given, arrived: st.time, cause: st.judgement.GetCauseSeq(), missing: st.judgement.GetMissingCauses()}
 		if s.storeStep(rec, t.spec, step, req).Err != nil { // the model is full
 			break
 		}
@@ -151,7 +157,7 @@ func (t *Trial) try(old stored) (Tried, error) {
 func (t *Trial) begin(old stored) *record {
 	h := &old.live.history
 	in := &instance{
-		spec: t.spec.key, meta: old.live.meta, seq: h.first - 1, state: h.at(h.first).t.From, history: history{first: h.first},
+		spec: t.spec.key, meta: old.live.meta, adopted: old.live.adopted, seq: h.first - 1, state: h.at(h.first).t.From, history: history{first: h.first},
 		rules: &statev1.RuleState{EventClock: old.live.rules.GetEventClock()},
 	}
 	if h.first > 1 {
@@ -176,7 +182,7 @@ func (t *Trial) target(rec *record, action string) (string, *Error) {
 	if rec.live.seq == 0 {
 		return t.spec.definition.GetInitialState(), nil
 	}
-	return t.shard.targetOf(t.spec, rec, action)
+	return t.shard.targetFrom(t.spec, rec.key, rec.live.state, action)
 }
 
 // stateless returns a function that reports whether a step left its state to the specification. Only the hash of its request tells.

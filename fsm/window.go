@@ -54,9 +54,13 @@ func (s *Shard) stepBody(c *statev1.Step) requests.Body {
 	return s.bodyOf(c.GetEventTime(), func(time string) uint64 { return stepHash(c, time) })
 }
 
-// PutBehind makes a step fail unless before has stored the step before it. level is the feature level of the cluster,
-// at least LevelBehind.
+// PutBehind makes a step fail unless before has stored the step before it, or if both have positions, unless before was
+// read. level is the feature level of the cluster, at least LevelBehind.
 func PutBehind(step, before *statev1.Step, level uint32) {
+	if p := before.GetObservation().GetPosition(); p != nil {
+		step.Observation.Behind = p
+		return
+	}
 	step.Behind = before.GetRequestId()
 	if level >= LevelLookup {
 		step.BehindHash = stepHash(before, "0")

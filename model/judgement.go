@@ -54,6 +54,14 @@ const (
 	// ReasonRunViolation: nothing speaks against the step by itself, but the specification does not
 	// allow it after the earlier steps of the instance. Only a server gives this reason.
 	ReasonRunViolation = "RUN_VIOLATION"
+	// ReasonNoTransition: the step names only its state, and no action leads there. Only a server gives
+	// this reason and the next two.
+	ReasonNoTransition = "NO_TRANSITION"
+	// ReasonMissedStep: a request came from another state than the one that the instance was in.
+	ReasonMissedStep = "MISSED_STEP"
+	// ReasonUnknownTarget: the instance was adopted, or found after a gap, in a state that neither the
+	// specification nor the model has.
+	ReasonUnknownTarget = "UNKNOWN_TARGET"
 )
 
 // Rule names the argument that decided about a step. All rules give the verdict that follows from

@@ -23,6 +23,15 @@ func (g *Group) RefuseForMemory(why string, steps bool) {
 	g.noMemory.Store(&memoryRefusal{why, steps})
 }
 
+// NoMemory returns the text of RefuseForMemory. The group cannot tell whether an observation begins an instance, so whoever
+// proposes one passes the text on to the machine.
+func (g *Group) NoMemory() string {
+	if refused := g.noMemory.Load(); refused != nil {
+		return refused.why
+	}
+	return ""
+}
+
 // mayBegin returns an error if one of the commands needs memory that the group may not use.
 func (g *Group) mayBegin(cmds []*statev1.Command) *fsm.Error {
 	refused := g.noMemory.Load()

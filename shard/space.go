@@ -40,9 +40,11 @@ func (g *Group) mayGrow(cmds []*statev1.Command) *fsm.Error {
 // grows reports whether a client adds data with the command.
 func grows(cmd *statev1.Command) bool {
 	switch cmd.GetKind().(type) {
-	case *statev1.Command_InitInstance, *statev1.Command_MockInstance, *statev1.Command_Step, *statev1.Command_MigrateInstances,
+	case *statev1.Command_InitInstance, *statev1.Command_MockInstance, *statev1.Command_MigrateInstances,
 		*statev1.Command_ApplySpecification, *statev1.Command_IntroduceSpecification, *statev1.Command_ImportModel:
 		return true
+	case *statev1.Command_Step:
+		return cmd.GetStep().GetObservation().GetMode() != statev1.Observation_MODE_FORGET
 	case *statev1.Command_StageChunk:
 		return cmd.GetPrincipal() != SyncPrincipal
 	}

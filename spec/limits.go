@@ -17,6 +17,19 @@ const (
 	Initialisation = "__initialisation__"
 )
 
+// The actions of steps whose real actions nobody has reported; see typesv1.StepKind.
+const (
+	// Unknown is the action of a step between two states that no action connects.
+	Unknown = "__unknown__"
+	// Missed leads to the state that a request came from, if the instance was in another.
+	Missed = "__missed__"
+	// Resync leads to the state in which an instance was found after a gap in its source.
+	Resync = "__resync__"
+)
+
+// MaxSourceBytes bounds the name of the source in a position.
+const MaxSourceBytes = 128
+
 // Limits of what a client can send. All sizes are in bytes of UTF-8; the other limits are counts or
 // durations.
 const (
@@ -171,6 +184,9 @@ func CheckAction(field, v string) error {
 
 // CheckNamespace checks the name of a namespace. The error is a *FieldError.
 func CheckNamespace(field, v string) error { return checkText(field, v, MaxNamespaceBytes) }
+
+// CheckSource checks the name of the source in a position. The error is a *FieldError.
+func CheckSource(field, v string) error { return checkText(field, v, MaxSourceBytes) }
 
 // CheckRequestID checks a request id. The error is a *FieldError.
 func CheckRequestID(field, v string) error { return checkText(field, v, MaxRequestIDBytes) }

@@ -32,7 +32,7 @@ func (e *engine) MockInstance(ctx context.Context, req *spexv1.MockInstanceReque
 	})
 }
 
-// beginInstance applies a command that begins an instance in the version of the
+// beginInstance applies a command that may begin an instance in the version of the
 // specification that the caller asks for; 0 means the newest. If necessary, it first
 // installs the version on the shard. The newest version may have been retired while the
 // command waited for its turn: then beginInstance tries once more.
@@ -60,6 +60,14 @@ func (e *engine) beginInstance(ctx context.Context, asked fsm.SpecKey, command f
 func (e *engine) Transition(ctx context.Context, req *spexv1.TransitionRequest) (*spexv1.StepResponse, error) {
 	if err := api.CheckTransition(req, nil); err != nil {
 		return nil, clientError(err)
+	}
+	if req.Spec != "" {
+		return e.beginInstance(ctx, fsm.SpecKey{Namespace: req.Namespace, Name: req.Spec, Version: req.SpecVersion}, func(version uint64, refused string) *statev1.Command {
+			cmd := api.StepCommand(req, nil)
+			o := cmd.GetStep().GetObservation()
+			o.SpecVersion, o.Refused = version, refused
+			return cmd
+		})
 	}
 	value, err := e.write(ctx, api.StepCommand(req, nil))
 	if err != nil {

@@ -10,12 +10,16 @@ import (
 
 	"github.com/spexio/spex/fsm/unknown"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // Tags of fields in the encoding: number and wire type.
 const (
-	entryCommand = 3<<3 | uint64(protowire.BytesType)
-	commandStep  = 21<<3 | uint64(protowire.BytesType)
+	entryCommand        = 3<<3 | uint64(protowire.BytesType)
+	commandStep         = 21<<3 | uint64(protowire.BytesType)
+	observationPosition = 3<<3 | uint64(protowire.BytesType)
+	observationBehind   = 4<<3 | uint64(protowire.BytesType)
+	stepObservation     = 600<<3 | uint64(protowire.BytesType)
 )
 
 // maxReused bounds the steps whose messages a decoder keeps for the next entry.
@@ -114,17 +118,47 @@ func (m *stepMessages) decode(raw []byte) bool {
 	m.step.Key = &m.key
 	return allText(raw) && m.step.UnmarshalVT(raw) == nil && len(m.step.After) == 0 &&
 		m.key.Id != "" && utf8.ValidString(m.key.Id) && utf8.ValidString(m.key.Namespace) &&
-		len(m.step.ProtoReflect().GetUnknown()) == 0 && len(m.key.ProtoReflect().GetUnknown()) == 0
+		len(m.step.ProtoReflect().GetUnknown()) == 0 && len(m.key.ProtoReflect().GetUnknown()) == 0 && validObservation(m.step.Observation)
 }
 
-// allText reports whether the strings of a step are UTF-8, which UnmarshalVT does not check.
+// validObservation reports whether an observation, which may be nil, is valid and known in full.
+func validObservation(o *statev1.Observation) bool {
+	if o == nil {
+		return true
+	}
+	for _, p := range [...]*typesv1.Position{o.Position, o.Behind} {
+		if p != nil && len(p.ProtoReflect().GetUnknown()) > 0 {
+			return false
+		}
+	}
+	for _, text := range [...]string{o.FromState, o.Spec, o.Refused, o.Meta, o.NoMemory} {
+		if !utf8.ValidString(text) {
+			return false
+		}
+	}
+	_, known := statev1.Observation_Mode_name[int32(o.Mode)]
+	return known && len(o.ProtoReflect().GetUnknown()) == 0
+}
+
+// allText reports whether the strings of a step, apart from its observation, are UTF-8, which UnmarshalVT does not check.
 func allText(raw []byte) bool {
 	f := Fields{Data: raw}
 	for f.Next() {
-		if f.Tag&7 != Number && !utf8.Valid(f.Bytes) || f.Tag>>3 > uint64(protowire.MaxValidNumber) {
+		if f.Tag == stepObservation && !validTags(f.Bytes) || f.Tag != stepObservation && f.Tag&7 != Number && !utf8.Valid(f.Bytes) || f.Tag>>3 > uint64(protowire.MaxValidNumber) {
 			return false
 		}
 		f.Repeated = f.Tag
+	}
+	return !f.Bad
+}
+
+// validTags checks what UnmarshalVT does not check in an observation: the numbers of its fields, and the strings of its positions.
+func validTags(raw []byte) bool {
+	f := Fields{Data: raw}
+	for f.Next() {
+		if f.Tag>>3 > uint64(protowire.MaxValidNumber) || (f.Tag == observationPosition || f.Tag == observationBehind) && !allText(f.Bytes) {
+			return false
+		}
 	}
 	return !f.Bad
 }

@@ -29,20 +29,24 @@ const (
 	Delete
 	// Mock put it into a state without a step.
 	Mock
+	// Observe was read from a running system, and stored no step.
+	Observe
 )
 
 // Request is a request that was applied, with the contents of its first answer.
 type Request struct {
-	ID          string
-	Hash        uint64
-	At          int64
-	Kind        Kind
-	Broken      bool // the step broke a rule
-	Incarnation uint64
-	Seq         uint64
-	From        string // the state before a step, or the initial state
-	Verdict     typesv1.Verdict
-	Index       uint64
+	ID             string
+	Hash           uint64
+	At             int64
+	Kind           Kind
+	Broken         bool  // the step broke a rule
+	Effect         uint8 // a typesv1.Effect
+	AfterForbidden bool  // the request also stored the step before this one, which was forbidden
+	Incarnation    uint64
+	Seq            uint64
+	From           string // the state before a step, or the initial state
+	Verdict        typesv1.Verdict
+	Index          uint64
 }
 
 // SameStep reports whether e and o differ at most in their ids, hashes and indexes.
@@ -146,10 +150,18 @@ func (w *Window) Untimed() bool {
 // Has reports whether the window holds the request that stored a step.
 func (w *Window) Has(incarnation, seq uint64) bool { return w.position(incarnation, seq) >= 0 }
 
+// Of returns the request that stored a step, if the window holds it.
+func (w *Window) Of(incarnation, seq uint64) (e Request, ok bool) {
+	if i := w.position(incarnation, seq); i >= 0 {
+		return *w.entries.At(i), true
+	}
+	return Request{}, false
+}
+
 // position returns the place of the newest request that stored a step, -1 if there is none.
 func (w *Window) position(incarnation, seq uint64) int {
 	for i, e := range w.entries.Backward() {
-		if e.Kind != Delete && e.Incarnation == incarnation && e.Seq == seq {
+		if e.Kind != Delete && e.Kind != Observe && e.Incarnation == incarnation && e.Seq == seq {
 			return i
 		}
 	}

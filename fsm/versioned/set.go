@@ -155,6 +155,17 @@ func (s Set) Targets(state, action string) (to []string) {
 	return to
 }
 
+// Actions lists the actions that lead from one state to another, in order.
+func (s Set) Actions(from, to string) (actions []string) {
+	s.tree.Ascend(&Element{Transition: model.Transition{From: from}}, func(v *Element) bool {
+		if v.From == from && v.To == to {
+			actions = append(actions, v.Action)
+		}
+		return v.From == from
+	})
+	return actions
+}
+
 // Reaches reports whether a transition leads to the state.
 func (s Set) Reaches(state string) (found bool) {
 	if s.targets != nil {

@@ -128,9 +128,10 @@ func Sift(steps []*Step, check func(*Step) *typesv1.ErrorDetail, ready Ready) []
 // same reason as the failed step, so that the client sends both again or neither. Unlike the failed
 // step, this one is certain not to have been applied.
 func Skipped(before *typesv1.ErrorDetail) *typesv1.ErrorDetail {
+	const skipped = "not applied, because an earlier step of the same instance failed: "
 	return &typesv1.ErrorDetail{
 		Reason:     before.GetReason(),
-		Message:    "not applied, because an earlier step of the same instance failed: " + before.GetMessage(),
+		Message:    skipped + strings.TrimPrefix(before.GetMessage(), skipped),
 		Shard:      before.GetShard(),
 		CurrentSeq: before.GetCurrentSeq(),
 		NotApplied: true,

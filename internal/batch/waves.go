@@ -38,13 +38,15 @@ func InWaves(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool, apply fun
 
 // nextWave splits the remaining steps into those that can be proposed together, and the
 // rest. A step may join an earlier step of the same instance only if it must fail when the
-// earlier step fails. That holds in two cases:
+// earlier step fails. That holds in three cases:
 //   - The expected sequence numbers of the steps are consecutive, and begin with the
 //     instance's next number or a later one. The later step also names the request of the
 //     earlier one: another client's step may take the place of the earlier step, and then the
 //     later one would have the right number. linked is set if all nodes know such steps.
 //   - The instance has already passed the expected numbers. The shard then applies none of
 //     the steps, and at most finds that they are duplicates.
+//   - The steps have rising positions in one source. The later step fails unless the position
+//     of the earlier one was read.
 //
 // In all other cases, the steps of an instance are proposed one by one. The first step may
 // fail because a step of another client has its number, and then the second step could still
@@ -68,6 +70,12 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, r
 			wave = append(wave, s)
 			continue
 		}
+		if linked && !c.closed && rises(c.step.Request.GetPosition(), s.Request.GetPosition()) {
+			wave = append(wave, s)
+			s.Behind, c.step = c.step, s
+			chains[key] = c
+			continue
+		}
 		if c.next == 0 {
 			c.next = max(nextSeq(key), 1)
 		}
@@ -83,6 +91,11 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, r
 		chains[key] = c
 	}
 	return wave, rest
+}
+
+// rises reports whether b is a later position than a in the same source.
+func rises(a, b *typesv1.Position) bool {
+	return a != nil && b != nil && a.Source == b.Source && a.Global == b.Global && (a.Major < b.Major || a.Major == b.Major && a.Minor < b.Minor)
 }
 
 // Independent divides steps that must not affect each other into batches, in none of which an instance has two steps.

@@ -1,7 +1,9 @@
 package lookup
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -21,11 +23,17 @@ func (t *Table) Actions(state string) []string {
 	return slices.DeleteFunc(distinct(all), func(action string) bool { return len(t.parts) > 1 && !t.Enables(state, action) })
 }
 
-// Explain says why a step is forbidden, for a reason that Find returned, or that it is new, for model.ReasonAllowed.
+// Explain says why a step is forbidden, for a reason that Find returned or that an observation has, or that it is new, for model.ReasonAllowed.
 func (t *Table) Explain(step model.Transition, reason string) string {
 	switch {
 	case reason == model.ReasonAllowed:
 		return t.explainNew(step)
+	case reason == model.ReasonNoTransition:
+		return t.explainNoTransition(step)
+	case reason == model.ReasonMissedStep:
+		return fmt.Sprintf("The instance was in state %q, but its next step came from state %q: a step is missing, or two steps began in the same state.", step.From, step.To)
+	case reason == model.ReasonUnknownTarget:
+		return fmt.Sprintf("The instance was found in state %q, which specification %q does not have.%s", step.To, t.whole.name, t.suggestState(step.To, t.whole.states()))
 	case step.Action == spec.Initialisation:
 		return fmt.Sprintf("Instances of specification %q begin in state %q, not in %q.%s", t.whole.name, t.initial, step.To, t.suggestState(step.To, []string{t.initial}))
 	case reason == model.ReasonWrongTarget:
@@ -41,6 +49,23 @@ func (t *Table) Explain(step model.Transition, reason string) string {
 	}
 	return fmt.Sprintf("%s is not allowed: %s.%s", describe(step), strings.Join(append(why, t.choices(step.From)), "; "), hint)
 }
+
+func (t *Table) explainNoTransition(step model.Transition) string {
+	what := fmt.Sprintf("Nothing leads from %q to %q", step.From, step.To)
+	var next []string
+	for _, action := range t.Actions(step.From) {
+		next = append(next, t.Targets(step.From, action)...)
+	}
+	switch next = distinct(next); {
+	case !t.HasState(step.To):
+		return fmt.Sprintf("%s: specification %q has no state %q.%s", what, t.whole.name, step.To, cmp.Or(suggest(step.To, next), suggest(step.To, t.whole.states())))
+	case len(next) == 0:
+		return fmt.Sprintf("%s: %s.", what, t.choices(step.From))
+	}
+	return fmt.Sprintf("%s: from there specification %q leads only to %s.", what, t.whole.name, wording.List(next, "or"))
+}
+
+func (g *graph) states() []string { return slices.Sorted(maps.Keys(g.offers)) }
 
 // Misnaming explains an element of Match.Misnamed.
 func (t *Table) Misnaming(step model.Transition, standsFor []string) string {

@@ -17,13 +17,17 @@ type graph struct {
 	// moves has every action, and whether it ever changes the state.
 	moves   map[string]bool
 	actions []string
+	// entries has the exits that lead to each state, in the order of the specification.
+	entries map[string][]exit
+	// onlyTarget has the target of each action, or "" if it has several.
+	onlyTarget map[string]string
 }
 
 // exit is an action in a state.
 type exit struct{ state, action string }
 
 func newGraph(name, initial string, transitions []*typesv1.Transition) *graph {
-	g := &graph{name: name, targets: map[exit][]string{}, offers: map[string][]string{}, moves: map[string]bool{}}
+	g := &graph{name: name, targets: map[exit][]string{}, offers: map[string][]string{}, moves: map[string]bool{}, entries: map[string][]exit{}, onlyTarget: map[string]string{}}
 	if initial != "" {
 		g.offers[initial] = nil
 	}
@@ -33,6 +37,12 @@ func newGraph(name, initial string, transitions []*typesv1.Transition) *graph {
 		g.offers[at.state] = append(g.offers[at.state], at.action)
 		if !g.knows(t.GetTo()) {
 			g.offers[t.GetTo()] = nil
+		}
+		g.entries[t.GetTo()] = append(g.entries[t.GetTo()], at)
+		if to, seen := g.onlyTarget[at.action]; !seen || to == t.GetTo() {
+			g.onlyTarget[at.action] = t.GetTo()
+		} else {
+			g.onlyTarget[at.action] = ""
 		}
 		g.moves[at.action] = g.moves[at.action] || at.state != t.GetTo()
 	}

@@ -104,6 +104,8 @@ type Step struct {
 	MissingCauses []string
 	// Idle is how long the next step may take if the state has no timeout of its own; 0 leaves that to the caller.
 	Idle int64
+	// Gap is set if the step stands for steps that nobody has seen. It reports whether one of them may have had an action.
+	Gap func(action string) bool
 }
 
 func (st *Step) time() int64 { return cmp.Or(st.EventTime, st.Arrived) }
@@ -165,7 +167,12 @@ func (s *Set) Concerns(state *statev1.RuleState, action, to string) bool {
 // Check applies the rules and timeouts to the next step of an instance.
 func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
 	c := s.begin(state, st)
-	for _, u := range s.byAction[st.Action] {
+	uses := s.byAction[st.Action]
+	if st.Gap != nil {
+		uses = nil
+		c.bridge()
+	}
+	for _, u := range uses {
 		if why := c.apply(u); why != nil {
 			c.state.Unchecked |= u.bit()
 			c.passed &^= u.bit()

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/spexio/spex/internal/observed"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -39,7 +40,7 @@ func InstanceService() *grpc.ServiceDesc {
 func Needed(request any) bool {
 	switch r := request.(type) {
 	case *spexv1.TransitionRequest:
-		return len(r.GetData()) > 0 || r.GetQuietUntil() != nil
+		return len(r.GetData()) > 0 || r.GetQuietUntil() != nil || observed.Is(r)
 	case *spexv1.InitInstanceRequest:
 		return r.GetEventClock()
 	case *spexv1.TransitionBatchRequest:

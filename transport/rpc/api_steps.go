@@ -76,6 +76,9 @@ func (s *apiServer) takeSteps(ctx context.Context, method string, steps []*batch
 		if err == nil && !whole {
 			_, err = caller.CheckStep(method, st.Request.Namespace)
 		}
+		if err == nil && !whole && st.Request.Spec != "" {
+			err = caller.CheckSpec(method, st.Request.Namespace, st.Request.Spec)
+		}
 		if err != nil {
 			return detailFor(err)
 		}
@@ -89,6 +92,9 @@ func (s *apiServer) takeSteps(ctx context.Context, method string, steps []*batch
 		for _, st := range steps {
 			if st.Err != nil && !whole {
 				caller.Refused(method, fsm.ErrorFromDetail(st.Err))
+			}
+			if st.Response.GetEffect() == typesv1.Effect_EFFECT_FORGOTTEN { // also by a retry: the first attempt may have no record
+				caller.Deleted(st.Response.GetNamespace(), st.Response.GetId())
 			}
 		}
 		finish(steps)

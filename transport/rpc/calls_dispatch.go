@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/internal/callctx"
 	"github.com/spexio/spex/internal/codec"
 	"github.com/spexio/spex/internal/frames"
+	"github.com/spexio/spex/internal/observed"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -76,9 +77,11 @@ func (t *callStream) answerSteps(steps []*batch.Step, arrived time.Time) {
 				t.answer(add, s.Tag, answerError, s.Err)
 				continue
 			}
-			s.Response.Namespace, s.Response.Id, s.Response.Action = "", "", ""
-			if s.Request.ToState != "" {
-				s.Response.State = ""
+			s.Response.Namespace, s.Response.Id = "", ""
+			if !observed.Is(s.Request) { // else the response may be about another step, or none
+				if s.Response.Action = ""; s.Request.ToState != "" {
+					s.Response.State = ""
+				}
 			}
 			t.answer(add, s.Tag, answerStep, s.Response)
 		}

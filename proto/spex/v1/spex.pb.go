@@ -895,7 +895,7 @@ type TransitionRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Id        string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// May be empty, from feature level 8 on: then Spex takes the action that leads to to_state, of several the first by name.
+	// May be empty, from feature level 7 on: then Spex takes the action that leads to to_state, of several the first by name.
 	// If none does, the step is forbidden. If the instance is in to_state already, there is no step.
 	Action string `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	// May be empty: then the specification determines the state.
@@ -918,7 +918,7 @@ type TransitionRequest struct {
 	// For an instance with event_clock: no further step happened until this time, so the deadlines before it have passed.
 	QuietUntil *timestamppb.Timestamp `protobuf:"bytes,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
 	// The state that the step came from. If the instance is in another, Spex first stores a forbidden step __missed__ to
-	// from_state, and the response has the judgement of that one. This field and all below need feature level 8.
+	// from_state, and the response has the judgement of that one. This field and all below need feature level 7.
 	FromState string `protobuf:"bytes,600,opt,name=from_state,json=fromState,proto3" json:"from_state,omitempty"`
 	// A request whose position is not after the last one that the instance has of this source does nothing. Every request that is not
 	// refused moves the position, also one that is held or is no step. So send the requests of an instance in order: in one
@@ -928,7 +928,7 @@ type TransitionRequest struct {
 	Spec string `protobuf:"bytes,602,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Adopt the instance if it is unknown: in from_state, and then the step is judged; else in to_state; else where the action
 	// leads, and if that is not one state, the request is skipped. An adopted instance has deadlines, and the totals of its rules are unchecked.
-	// A state that the specification lacks is forbidden.
+	// A state that neither the specification nor its model has is forbidden, unless the model is learned and not sealed yet.
 	Adopt bool `protobuf:"varint,603,opt,name=adopt,proto3" json:"adopt,omitempty"`
 	// Skip the request if the instance is unknown, instead of refusing it. To hold it, put __initialisation__ into after.
 	SkipUnknown bool `protobuf:"varint,604,opt,name=skip_unknown,json=skipUnknown,proto3" json:"skip_unknown,omitempty"`
@@ -939,7 +939,8 @@ type TransitionRequest struct {
 	// The instance exists, in to_state: adopt it if it is unknown, and otherwise change nothing. action and data are ignored.
 	Snapshot bool `protobuf:"varint,606,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Like snapshot, after a gap in the source: a known instance moves to to_state, and only that state is checked. The deadlines
-	// of what it may have done meanwhile are dropped or withdrawn, and its totals are unchecked from now on.
+	// of what it may have done meanwhile are dropped or withdrawn, and its totals are unchecked from now on. One that is in
+	// to_state already gets a step only if it may have left that state and returned, and has rules or a timeout.
 	Resync bool `protobuf:"varint,607,opt,name=resync,proto3" json:"resync,omitempty"`
 	// Delete the instance. action, to_state and data are ignored.
 	Forget bool `protobuf:"varint,608,opt,name=forget,proto3" json:"forget,omitempty"`
@@ -1407,7 +1408,8 @@ type StepResponse struct {
 	BrokenRules    []string      `protobuf:"bytes,500,rep,name=broken_rules,json=brokenRules,proto3" json:"broken_rules,omitempty"`
 	UncheckedRules []string      `protobuf:"bytes,501,rep,name=unchecked_rules,json=uncheckedRules,proto3" json:"unchecked_rules,omitempty"`
 	Findings       []*v1.Finding `protobuf:"bytes,502,rep,name=findings,proto3" json:"findings,omitempty"`
-	// What the request did. A duplicate has the effect of the first request.
+	// What the request did. A duplicate has the effect of the first request. But a request with a position that stored no step
+	// may have EFFECT_ALREADY_READ the second time.
 	Effect        v1.Effect   `protobuf:"varint,600,opt,name=effect,proto3,enum=spex.types.v1.Effect" json:"effect,omitempty"`
 	Kind          v1.StepKind `protobuf:"varint,601,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2398,7 +2400,7 @@ type Instance struct {
 	Expected []*Expectation `protobuf:"bytes,503,rep,name=expected,proto3" json:"expected,omitempty"`
 	// The instance was first seen in the middle of its life.
 	Adopted bool `protobuf:"varint,600,opt,name=adopted,proto3" json:"adopted,omitempty"`
-	// The last position of each source.
+	// The last position of each source. Lists of instances leave them out.
 	Positions     []*v1.Position `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

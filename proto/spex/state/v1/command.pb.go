@@ -1630,7 +1630,7 @@ type Step struct {
 	Data string `protobuf:"bytes,500,opt,name=data,proto3" json:"data,omitempty"`
 	// See spex.v1.TransitionRequest; unix nanoseconds, 0 means none.
 	QuietUntil int64 `protobuf:"varint,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
-	// Unset for a step with an action and nothing of feature level 8.
+	// Unset for a step that has an action and none of the fields of an Observation.
 	Observation   *Observation `protobuf:"bytes,600,opt,name=observation,proto3" json:"observation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1777,8 +1777,10 @@ type Observation struct {
 	SpecVersion uint64 `protobuf:"varint,6,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	Refused     string `protobuf:"bytes,7,opt,name=refused,proto3" json:"refused,omitempty"`
 	// As rules.Data encodes it.
-	Meta          string `protobuf:"bytes,8,opt,name=meta,proto3" json:"meta,omitempty"`
-	EventClock    bool   `protobuf:"varint,9,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	Meta       string `protobuf:"bytes,8,opt,name=meta,proto3" json:"meta,omitempty"`
+	EventClock bool   `protobuf:"varint,9,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	// Why the leader has no memory for a new instance; empty if it has. Only the shard knows whether the step begins one.
+	NoMemory      string `protobuf:"bytes,10,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1874,6 +1876,13 @@ func (x *Observation) GetEventClock() bool {
 		return x.EventClock
 	}
 	return false
+}
+
+func (x *Observation) GetNoMemory() string {
+	if x != nil {
+		return x.NoMemory
+	}
+	return ""
 }
 
 // EndHold ends the wait of the held steps of an identifier whose time to wait has
@@ -5935,7 +5944,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x12 \n" +
 	"\vquiet_until\x18\xf5\x03 \x01(\x03R\n" +
 	"quietUntil\x12=\n" +
-	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xd9\x03\n" +
+	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xf6\x03\n" +
 	"\vObservation\x123\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +
 	"\n" +
@@ -5947,7 +5956,9 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\arefused\x18\a \x01(\tR\arefused\x12\x12\n" +
 	"\x04meta\x18\b \x01(\tR\x04meta\x12\x1f\n" +
 	"\vevent_clock\x18\t \x01(\bR\n" +
-	"eventClock\"\x89\x01\n" +
+	"eventClock\x12\x1b\n" +
+	"\tno_memory\x18\n" +
+	" \x01(\tR\bnoMemory\"\x89\x01\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MODE_SKIP_UNKNOWN\x10\x01\x12\x0e\n" +

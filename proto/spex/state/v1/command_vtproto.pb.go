@@ -241,6 +241,13 @@ func (m *Observation) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.NoMemory) > 0 {
+		i -= len(m.NoMemory)
+		copy(dAtA[i:], m.NoMemory)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.NoMemory)))
+		i--
+		dAtA[i] = 0x52
+	}
 	if m.EventClock {
 		i--
 		if m.EventClock {
@@ -485,6 +492,10 @@ func (m *Observation) SizeVT() (n int) {
 	}
 	if m.EventClock {
 		n += 2
+	}
+	l = len(m.NoMemory)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1355,6 +1366,38 @@ func (m *Observation) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.EventClock = bool(v != 0)
+		case 10:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field NoMemory", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.NoMemory = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -1976,10 +1976,12 @@ type SourceRecord struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Source    string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
-	// The highest of them. Unset if there is only erased.
+	// The highest of them.
 	Passed *PositionRecord `protobuf:"bytes,3,opt,name=passed,proto3" json:"passed,omitempty"`
-	// The highest position of an erased instance. It counts once it is older than the request window.
-	Erased        *PositionRecord `protobuf:"bytes,4,opt,name=erased,proto3" json:"erased,omitempty"`
+	// The specification of their instances; empty for identifiers that had none.
+	Spec string `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
+	// 0 if the record counts for all identifiers. Otherwise it counts for those whose hash gives this number.
+	Group         uint32 `protobuf:"varint,5,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2035,11 +2037,18 @@ func (x *SourceRecord) GetPassed() *PositionRecord {
 	return nil
 }
 
-func (x *SourceRecord) GetErased() *PositionRecord {
+func (x *SourceRecord) GetSpec() string {
 	if x != nil {
-		return x.Erased
+		return x.Spec
 	}
-	return nil
+	return ""
+}
+
+func (x *SourceRecord) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
 }
 
 // EarlierVersion is a version from which an instance was migrated.
@@ -2723,10 +2732,12 @@ type SeenRecord struct {
 	Verdict     v1.Verdict             `protobuf:"varint,8,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
 	Index       uint64                 `protobuf:"varint,9,opt,name=index,proto3" json:"index,omitempty"`
 	// The step broke a rule.
-	Broken        bool      `protobuf:"varint,500,opt,name=broken,proto3" json:"broken,omitempty"`
-	Effect        v1.Effect `protobuf:"varint,600,opt,name=effect,proto3,enum=spex.types.v1.Effect" json:"effect,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Broken bool      `protobuf:"varint,500,opt,name=broken,proto3" json:"broken,omitempty"`
+	Effect v1.Effect `protobuf:"varint,600,opt,name=effect,proto3,enum=spex.types.v1.Effect" json:"effect,omitempty"`
+	// The request also stored the step before this one, which was forbidden.
+	AfterForbidden bool `protobuf:"varint,601,opt,name=after_forbidden,json=afterForbidden,proto3" json:"after_forbidden,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SeenRecord) Reset() {
@@ -2834,6 +2845,13 @@ func (x *SeenRecord) GetEffect() v1.Effect {
 		return x.Effect
 	}
 	return v1.Effect(0)
+}
+
+func (x *SeenRecord) GetAfterForbidden() bool {
+	if x != nil {
+		return x.AfterForbidden
+	}
+	return false
 }
 
 type WindowRecord struct {
@@ -4193,12 +4211,13 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\"Y\n" +
 	"\x0ePositionRecord\x123\n" +
 	"\bposition\x18\x01 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x12\n" +
-	"\x04time\x18\x02 \x01(\x03R\x04time\"\xb2\x01\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\"\xa5\x01\n" +
 	"\fSourceRecord\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x125\n" +
-	"\x06passed\x18\x03 \x01(\v2\x1d.spex.state.v1.PositionRecordR\x06passed\x125\n" +
-	"\x06erased\x18\x04 \x01(\v2\x1d.spex.state.v1.PositionRecordR\x06erased\"\x87\x02\n" +
+	"\x06passed\x18\x03 \x01(\v2\x1d.spex.state.v1.PositionRecordR\x06passed\x12\x12\n" +
+	"\x04spec\x18\x04 \x01(\tR\x04spec\x12\x14\n" +
+	"\x05group\x18\x05 \x01(\rR\x05group\"\x87\x02\n" +
 	"\x0eEarlierVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x19\n" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +
@@ -4268,7 +4287,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bfindings\x18\xf5\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x12,\n" +
 	"\x04kind\x18\xd8\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\"@\n" +
 	"\rHistoryRecord\x12/\n" +
-	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\xc7\x02\n" +
+	"\x05steps\x18\x01 \x03(\v2\x19.spex.state.v1.StepRecordR\x05steps\"\xf1\x02\n" +
 	"\n" +
 	"SeenRecord\x12\x1d\n" +
 	"\n" +
@@ -4283,7 +4302,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\averdict\x18\b \x01(\x0e2\x16.spex.types.v1.VerdictR\averdict\x12\x14\n" +
 	"\x05index\x18\t \x01(\x04R\x05index\x12\x17\n" +
 	"\x06broken\x18\xf4\x03 \x01(\bR\x06broken\x12.\n" +
-	"\x06effect\x18\xd8\x04 \x01(\x0e2\x15.spex.types.v1.EffectR\x06effect\"C\n" +
+	"\x06effect\x18\xd8\x04 \x01(\x0e2\x15.spex.types.v1.EffectR\x06effect\x12(\n" +
+	"\x0fafter_forbidden\x18\xd9\x04 \x01(\bR\x0eafterForbidden\"C\n" +
 	"\fWindowRecord\x123\n" +
 	"\aentries\x18\x01 \x03(\v2\x19.spex.state.v1.SeenRecordR\aentries\"\x9a\x03\n" +
 	"\x0eAwaitingRecord\x12*\n" +
@@ -4545,58 +4565,57 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	13,  // 56: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
 	58,  // 57: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
 	13,  // 58: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	13,  // 59: spex.state.v1.SourceRecord.erased:type_name -> spex.state.v1.PositionRecord
-	19,  // 60: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	52,  // 61: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	59,  // 62: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	17,  // 63: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	52,  // 64: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	60,  // 65: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	61,  // 66: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	52,  // 67: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	53,  // 68: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	62,  // 69: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	63,  // 70: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	64,  // 71: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	65,  // 72: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	20,  // 73: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	53,  // 74: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	66,  // 75: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	22,  // 76: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	54,  // 77: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	46,  // 78: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 79: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	19,  // 80: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	57,  // 81: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	26,  // 82: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	67,  // 83: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	46,  // 84: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	54,  // 85: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	52,  // 86: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	62,  // 87: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	68,  // 88: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	48,  // 89: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	19,  // 90: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	55,  // 91: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	63,  // 92: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	18,  // 93: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	64,  // 94: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	46,  // 95: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	47,  // 96: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	46,  // 97: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	48,  // 98: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	52,  // 99: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	69,  // 100: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	52,  // 101: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	70,  // 102: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 103: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	46,  // 104: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	71,  // 105: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	106, // [106:106] is the sub-list for method output_type
-	106, // [106:106] is the sub-list for method input_type
-	106, // [106:106] is the sub-list for extension type_name
-	106, // [106:106] is the sub-list for extension extendee
-	0,   // [0:106] is the sub-list for field type_name
+	19,  // 59: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	52,  // 60: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	59,  // 61: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	17,  // 62: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	52,  // 63: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	60,  // 64: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	61,  // 65: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	52,  // 66: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	53,  // 67: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	62,  // 68: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	63,  // 69: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	64,  // 70: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	65,  // 71: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	20,  // 72: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	53,  // 73: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	66,  // 74: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	22,  // 75: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	54,  // 76: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	46,  // 77: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	52,  // 78: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	19,  // 79: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	57,  // 80: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	26,  // 81: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	67,  // 82: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	46,  // 83: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	54,  // 84: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	52,  // 85: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	62,  // 86: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	68,  // 87: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	48,  // 88: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	19,  // 89: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	55,  // 90: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	63,  // 91: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	18,  // 92: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	64,  // 93: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	46,  // 94: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	47,  // 95: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	46,  // 96: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	48,  // 97: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	52,  // 98: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	69,  // 99: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	52,  // 100: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	70,  // 101: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 102: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	46,  // 103: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	71,  // 104: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	105, // [105:105] is the sub-list for method output_type
+	105, // [105:105] is the sub-list for method input_type
+	105, // [105:105] is the sub-list for extension type_name
+	105, // [105:105] is the sub-list for extension extendee
+	0,   // [0:105] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }

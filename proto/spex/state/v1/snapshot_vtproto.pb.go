@@ -1043,6 +1043,18 @@ func (m *SeenRecord) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.AfterForbidden {
+		i--
+		if m.AfterForbidden {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x25
+		i--
+		dAtA[i] = 0xc8
+	}
 	if m.Effect != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Effect))
 		i--
@@ -1652,6 +1664,9 @@ func (m *SeenRecord) SizeVT() (n int) {
 	}
 	if m.Effect != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Effect))
+	}
+	if m.AfterForbidden {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -4587,6 +4602,26 @@ func (m *SeenRecord) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 601:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AfterForbidden", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.AfterForbidden = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -2589,7 +2589,7 @@ func (x *Consequences) GetExamples() []*Transition {
 // Position is the place of a record in its source. Positions are ordered by major, then by minor.
 type Position struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Up to 128 bytes. An instance can have 32 sources within one request window.
+	// Up to 128 bytes. An instance can have any number of global sources, and 32 others within one request window.
 	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
 	// For example a commit's log sequence number and the row's index in the commit, or an offset and 0.
 	Major uint64 `protobuf:"varint,2,opt,name=major,proto3" json:"major,omitempty"`

@@ -1,0 +1,82 @@
+package api
+
+import (
+	"fmt"
+
+	"github.com/spexio/spex/internal/observed"
+	"github.com/spexio/spex/internal/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// observation checks the action of a step that was read from a running system, and the fields that only such steps have.
+func (c *checks) observation(r *spexv1.TransitionRequest) {
+	switch {
+	case r.Action != "":
+		c.add(spec.CheckAction("action", r.Action))
+	case r.ToState == "" && !observed.Standalone(r):
+		c.add(Malformed("action", "is empty, and so is to_state", "name what happened, the state that the instance is in now, or both"))
+	}
+	if r.FromState != "" {
+		c.add(spec.CheckState("from_state", r.FromState))
+	}
+	if r.Spec != "" {
+		c.add(spec.CheckSpecName("spec", r.Spec))
+	}
+	c.add(spec.CheckMeta(r.Meta))
+	if r.Position != nil {
+		c.add(spec.CheckSource("position.source", r.Position.Source))
+	}
+}
+
+// observationMode checks that the fields of an observation go together.
+func (c *checks) observationMode(r *spexv1.TransitionRequest) {
+	set := ""
+	for _, f := range [...]struct {
+		name string
+		set  bool
+	}{{"begins", r.Begins}, {"snapshot", r.Snapshot}, {"resync", r.Resync}, {"forget", r.Forget}} {
+		if f.set && set != "" {
+			c.add(Malformed(f.name, "is set together with "+set, "set at most one of begins, snapshot, resync and forget"))
+		} else if f.set {
+			set = f.name
+		}
+	}
+	switch {
+	case r.Adopt && r.SkipUnknown && set == "":
+		c.add(Malformed("skip_unknown", "is set together with adopt", "choose one of them for unknown instances"))
+	case r.Spec == "" && observed.MayBegin(r):
+		c.add(Malformed("spec", "is empty", "name the specification of the instance: adopt, begins, snapshot and resync need it"))
+	case r.ToState == "" && (r.Snapshot || r.Resync):
+		c.add(Malformed("to_state", fmt.Sprintf("is empty although %s is set", set), "name the state that the instance is in"))
+	case r.Position != nil && r.ExpectedSeq != 0:
+		c.add(Malformed("position", "is set together with expected_seq", "leave one of them out: either keeps a step from counting twice"))
+	}
+}
+
+// observe adds to the command of a step what an observation says, and removes what it ignores.
+func observe(step *statev1.Step, r *spexv1.TransitionRequest) {
+	o := &statev1.Observation{FromState: r.FromState, Position: r.Position, Spec: r.Spec}
+	switch {
+	case r.Begins:
+		o.Mode = statev1.Observation_MODE_BEGINS
+	case r.Snapshot:
+		o.Mode, step.Action, step.Data = statev1.Observation_MODE_SNAPSHOT, "", ""
+	case r.Resync:
+		o.Mode, step.Action, step.Data = statev1.Observation_MODE_RESYNC, "", ""
+	case r.Forget:
+		o.Mode, step.Action, step.Data, step.ToState = statev1.Observation_MODE_FORGET, "", "", ""
+	case r.Adopt:
+		o.Mode = statev1.Observation_MODE_ADOPT
+	case r.SkipUnknown:
+		o.Mode = statev1.Observation_MODE_SKIP_UNKNOWN
+	}
+	if observed.Standalone(r) {
+		o.FromState, step.After = "", nil
+	}
+	if observed.MayBegin(r) {
+		o.SpecVersion, o.Meta, o.EventClock = r.SpecVersion, string(rules.DataOf(r.Meta)), r.EventClock
+	}
+	step.Observation = o
+}

@@ -1,0 +1,366 @@
+package fsm
+
+import (
+	"cmp"
+	"strconv"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// An observation is a step that was read from a system that already runs. Its sender knows only one record, so the shard
+// decides what it means: no step, one or two, or the beginning or the end of the instance. See position.go for records that are
+// read twice, and observe_judge.go for the verdicts.
+
+// effect is a typesv1.Effect, as a request window keeps it.
+type effect = uint8
+
+const (
+	effectBegan       = effect(typesv1.Effect_EFFECT_BEGAN)
+	effectAdopted     = effect(typesv1.Effect_EFFECT_ADOPTED)
+	effectResynced    = effect(typesv1.Effect_EFFECT_RESYNCED)
+	effectUnchanged   = effect(typesv1.Effect_EFFECT_UNCHANGED)
+	effectAlreadyRead = effect(typesv1.Effect_EFFECT_ALREADY_READ)
+	effectSkipped     = effect(typesv1.Effect_EFFECT_SKIPPED)
+	effectForgotten   = effect(typesv1.Effect_EFFECT_FORGOTTEN)
+)
+
+// mayBegin reports whether an observation begins its instance if that is unknown.
+func mayBegin(o *statev1.Observation) bool {
+	switch o.GetMode() {
+	case statev1.Observation_MODE_ADOPT, statev1.Observation_MODE_BEGINS, statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC:
+		return true
+	}
+	return false
+}
+
+// observationHash is stepHash for a step that means something else than its action and state alone. The position is left out:
+// a producer may have written one event twice.
+func observationHash(c *statev1.Step, time string) (hash uint64, differs bool) {
+	o := c.GetObservation()
+	if o.GetFromState() == "" && o.GetMode() < statev1.Observation_MODE_BEGINS {
+		return 0, false
+	}
+	mode := max(o.GetMode(), statev1.Observation_MODE_ADOPT)
+	return requests.HashOf(requests.Observe, c.GetAction(), c.GetToState(), time, c.GetData(), o.GetFromState(), strconv.Itoa(int(mode))), true
+}
+
+// applyObservation is applyStep for an observation.
+func (s *Shard) applyObservation(c *statev1.Step) Result {
+	key, o := KeyOf(c.GetKey()), c.GetObservation()
+	rec := s.record(key)
+	if err := observerOutside(key, rec, c); err != nil {
+		return Result{Err: err}
+	}
+	if o.GetBehind() != nil && !s.hasRead(key, rec, o.GetSpec(), o.GetBehind()) {
+		return refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the step of %q that was sent before this one has failed", key.ID)
+	}
+	body := s.stepBody(c)
+	res, repeated := s.repeatedObservation(key, rec, c, body)
+	if s.hasRead(key, rec, o.GetSpec(), o.GetPosition()) {
+		if repeated && res.Err == nil {
+			return res
+		}
+		s.markIfErased(c.GetKey())
+		return Result{Value: s.noStepAnswer(key, rec, effectAlreadyRead)}
+	}
+	if err := s.roomForSource(rec, o.GetPosition()); err != nil {
+		return Result{Err: err}
+	}
+	if !repeated {
+		res = s.newObservation(key, rec, c, body)
+	}
+	if res.Err == nil && o.GetPosition() != nil {
+		s.movePosition(key, o.GetPosition())
+	}
+	return res
+}
+
+// observerOutside is outside for an observation. Like an initialisation, it may use the identifier of a deleted instance.
+func observerOutside(key Key, rec *record, c *statev1.Step) *Error {
+	o := c.GetObservation()
+	if o.GetSpec() != "" {
+		if err := outside(&record{key: key, spec: SpecKey{Name: o.GetSpec()}}, c.GetSpecs()); err != nil {
+			return err
+		}
+	}
+	if rec.instance() == nil && (mayBegin(o) || rec == nil || rec.spec.Name == "") {
+		return nil
+	}
+	return outside(rec, c.GetSpecs())
+}
+
+// instance returns the live instance of a record, which may be nil.
+func (r *record) instance() *instance {
+	if r == nil {
+		return nil
+	}
+	return r.live
+}
+
+// repeatedObservation answers an observation whose request id the identifier knows.
+func (s *Shard) repeatedObservation(key Key, rec *record, c *statev1.Step, body requests.Body) (res Result, repeated bool) {
+	if res, repeated = s.heldBefore(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
+		return res, repeated
+	}
+	e, found := rec.window.Find(c.GetRequestId())
+	if in := rec.live; !found && in != nil && in.initRequest == c.GetRequestId() {
+		e, found = s.recall(rec, requests.Step, 1), true
+		if e.Hash, e.Effect = in.initHash, effectBegan; in.adopted {
+			e.Effect = effectAdopted
+		}
+	}
+	switch {
+	case !found:
+		return Result{}, false
+	case !body.Is(e.Hash):
+		return reused(c.GetRequestId()), true
+	}
+	res = Result{Value: s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})}
+	s.prolongQuiet(rec, res, c.GetQuietUntil())
+	return res, true
+}
+
+// newObservation applies an observation that the shard has not seen. It leaves the position to the caller.
+func (s *Shard) newObservation(key Key, rec *record, c *statev1.Step, body requests.Body) Result {
+	o, in, id := c.GetObservation(), rec.instance(), c.GetRequestId()
+	window := &requests.Window{}
+	if rec != nil {
+		window = &rec.window
+	}
+	if !provesNew(rec, o.GetPosition()) && s.forgotten(window, id) {
+		return forgotten(id)
+	}
+	var follows causes
+	if len(c.GetAfter()) > 0 {
+		follows = s.causesOf(rec, c)
+	}
+	switch {
+	case in != nil && c.GetIncarnation() != 0 && c.GetIncarnation() != in.incarnation:
+		return otherIncarnation(rec, c.GetIncarnation())
+	case in != nil && o.GetSpec() != "" && o.GetSpec() != in.spec.Name:
+		return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
+			"the identifier %q is in use by an instance of %s, not of %s: give the instances of each specification identifiers of their own, for example by a prefix", key.ID, in.spec.Name, o.GetSpec())
+	case in == nil && o.GetRefused() != "":
+		return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", o.GetRefused())
+	case follows.gone != "" && (in != nil || o.GetMode() == statev1.Observation_MODE_UNSPECIFIED):
+		return causeGone(key, follows.gone)
+	case len(follows.missing) > 0 && (in != nil || c.GetIncarnation() == 0):
+		return s.hold(rec, key, c)
+	case in == nil && (o.GetMode() == statev1.Observation_MODE_UNSPECIFIED || mayBegin(o) && c.GetIncarnation()|c.GetExpectedSeq() != 0):
+		return noInstance(key)
+	}
+	if in != nil {
+		if res, refused := s.outOfOrder(rec, c); refused {
+			return res
+		}
+	}
+	res := s.observe(key, rec, c, stepRequest(c, body, follows, s.now))
+	if res.Err == nil {
+		res.Value.(*StepResult).setReleased(s.release(key, id))
+	}
+	return res
+}
+
+// observe does what an observation means for the identifier as it is now.
+func (s *Shard) observe(key Key, rec *record, c *statev1.Step, req request) Result {
+	o, in := c.GetObservation(), rec.instance()
+	switch {
+	case in == nil && mayBegin(o):
+		return s.beginObserved(key, rec, c, req)
+	case in == nil:
+		return s.storeNoStep(key, rec, c, req, effectSkipped)
+	case o.GetMode() == statev1.Observation_MODE_FORGET:
+		return s.storeNoStep(key, rec, c, req, effectForgotten)
+	}
+	p := s.spec(in.spec)
+	steps, err := s.planSteps(key, p, in.state, c)
+	if err != nil {
+		return Result{Err: err}
+	}
+	if o.GetMode() == statev1.Observation_MODE_RESYNC {
+		if req.effect = effectResynced; in.state == c.GetToState() && !p.gapMatters(in.state) {
+			steps = nil
+		}
+	}
+	if len(steps) == 0 {
+		return s.storeNoStep(key, rec, c, req, effectUnchanged)
+	}
+	return s.storeSteps(s.records.own(rec), p, steps, req)
+}
+
+// planned is a step that an observation stores.
+type planned struct {
+	t    model.Transition
+	kind stepKind
+}
+
+// planSteps returns the steps that an observation means for an instance in a state. The shard will refuse none of them.
+func (s *Shard) planSteps(key Key, p *specState, state string, c *statev1.Step) (steps []planned, err *Error) {
+	o := c.GetObservation()
+	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
+	switch o.GetMode() {
+	case statev1.Observation_MODE_SNAPSHOT:
+		return nil, nil
+	case statev1.Observation_MODE_RESYNC:
+		return []planned{{model.Transition{From: state, Action: spec.Resync, To: t.To}, stepResynced}}, nil
+	case statev1.Observation_MODE_BEGINS:
+		if !p.beginsBy(t.Action) {
+			t.Action, t.To = "", cmp.Or(t.To, p.definition.GetInitialState(), state)
+		}
+	}
+	if t.From != state {
+		steps = append(steps, planned{model.Transition{From: state, Action: spec.Missed, To: t.From}, stepMissed})
+	}
+	kind := stepReported
+	switch {
+	case t.Action == "" && t.From == t.To:
+		return steps, nil
+	case t.Action == "":
+		t.Action, kind = p.actionBetween(t.From, t.To), stepInferred
+	case t.To == "":
+		if t.To, err = s.targetFrom(p, key, t.From, t.Action); err != nil {
+			return nil, err
+		}
+	}
+	return append(steps, planned{t, kind}), s.roomToLearn(p, t, kind)
+}
+
+// beginsBy reports whether an action can be the first step of an instance.
+func (p *specState) beginsBy(action string) bool {
+	return action != "" && p.table().Enables(p.definition.GetInitialState(), action)
+}
+
+// beginObserved begins or adopts the instance of an observation.
+func (s *Shard) beginObserved(key Key, rec *record, c *statev1.Step, req request) Result {
+	o := c.GetObservation()
+	if err := s.refuseErased(c.GetKey(), req.id); err != nil {
+		return Result{Err: err}
+	}
+	p, err := s.specToBegin(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, o.GetRefused())
+	if err != nil {
+		return Result{Err: err}
+	}
+	first, continues := p.firstObserved(c)
+	switch {
+	case first.t.To == "" && first.kind == stepAdopted:
+		return s.storeNoStep(key, rec, c, req, effectSkipped)
+	case first.t.To == "":
+		return noInitialState(p)
+	case o.GetNoMemory() != "":
+		return refuse(typesv1.Reason_REASON_MEMORY, "%s", o.GetNoMemory())
+	}
+	var rest []planned
+	if err = s.roomToLearn(p, first.t, first.kind); err == nil && continues {
+		rest, err = s.planSteps(key, p, first.t.To, c)
+	}
+	if err != nil {
+		return Result{Err: err}
+	}
+	next := s.nextRecord(key, rec, p, rules.Data(o.GetMeta()).Map(), o.GetEventClock())
+	next.live.initRequest, next.live.initHash = req.id, req.hash
+	if req.effect, req.cause = effectBegan, 0; first.kind == stepAdopted {
+		req.effect, next.live.adopted = effectAdopted, true
+	}
+	res := s.storeSteps(next, p, append([]planned{first}, rest...), req)
+	s.began(rec, next, first.t.To)
+	return res
+}
+
+// firstObserved returns the first step of an instance that an observation begins or adopts. It has no state if there is no
+// telling which. continues is set if the observation may have a step from there.
+func (p *specState) firstObserved(c *statev1.Step) (first planned, continues bool) {
+	switch o := c.GetObservation(); {
+	case o.GetMode() == statev1.Observation_MODE_BEGINS && p.beginsBy(c.GetAction()):
+		return planned{t: model.Init(p.definition.GetInitialState())}, true
+	case o.GetMode() == statev1.Observation_MODE_BEGINS:
+		return planned{t: model.Init(cmp.Or(c.GetToState(), p.definition.GetInitialState()))}, false
+	default:
+		return planned{model.Init(cmp.Or(o.GetFromState(), c.GetToState(), p.table().OnlyTarget(c.GetAction()))), stepAdopted}, o.GetFromState() != ""
+	}
+}
+
+// storeSteps stores the one or two steps of an observation in a record that the caller owns. The last step has the data and
+// the request id, and the response is about it.
+func (s *Shard) storeSteps(rec *record, p *specState, steps []planned, req request) Result {
+	if len(steps) == 2 {
+		s.storeStep(rec, p, steps[0].t, request{kind: req.kind, step: steps[0].kind, admitted: true, given: given{eventTime: req.eventTime}, arrived: req.arrived})
+		req.afterForbidden = p.conformanceAlone(rec.live.history.at(rec.live.seq)) == conformance.Forbidden
+	}
+	last := steps[len(steps)-1]
+	req.step, req.admitted = last.kind, true
+	return s.storeStep(rec, p, last.t, req)
+}
+
+// storeNoStep applies an observation that adds nothing to a history.
+func (s *Shard) storeNoStep(key Key, rec *record, c *statev1.Step, req request, did effect) Result {
+	res := s.noStepAnswer(key, rec, did)
+	// A position recognises a repetition as well as the id, and rows that change often without changing their state would fill
+	// their windows. Steps that follow from this one need the id.
+	remember := req.id != "" && (c.GetObservation().GetPosition() == nil || did == effectForgotten || len(c.GetAfter()) > 0 || s.heldBy(key) != nil)
+	if remember || did == effectForgotten {
+		s.change(key, rec, func(next *record) {
+			if did == effectForgotten {
+				s.endInstance(next)
+			}
+			if remember {
+				s.remember(&next.window, requests.Request{
+					ID: req.id, Hash: req.hash, At: s.now, Kind: requests.Observe, Effect: did,
+					Incarnation: res.Ref.Incarnation, Seq: res.Ref.Seq, From: res.State, Verdict: res.Verdict, Index: s.applied,
+				})
+			}
+		})
+	}
+	if did == effectUnchanged {
+		s.prolongQuiet(s.record(key), Result{Value: res}, req.quietUntil)
+	}
+	return Result{Value: res}
+}
+
+// change lets edit change the record of an identifier, or a new tombstone if rec is nil. A tombstone is kept from now on.
+func (s *Shard) change(key Key, rec *record, edit func(*record)) {
+	switch {
+	case rec == nil:
+		rec = &record{key: key}
+	case rec.live == nil:
+		s.expiring.Delete(rec.expiry())
+		fallthrough
+	default:
+		rec = s.records.own(rec)
+	}
+	if edit(rec); rec.live == nil {
+		rec.deletedAt = s.now
+		s.expiring.Set(rec.expiry())
+	}
+	s.put(rec)
+}
+
+// noStepAnswer returns the response to a new request that stores no step.
+func (s *Shard) noStepAnswer(key Key, rec *record, did effect) *StepResult {
+	e := requests.Request{Effect: did, Index: s.applied}
+	if in := rec.instance(); in != nil {
+		e.Incarnation, e.Seq, e.From = in.incarnation, in.seq, in.state
+	}
+	res := &StepResult{}
+	s.answerNoStep(res, key, rec, e)
+	return res
+}
+
+// answerNoStep fills in the response to a request that stored no step. rec may be nil.
+func (s *Shard) answerNoStep(res *StepResult, key Key, rec *record, e requests.Request) {
+	*res = StepResult{
+		Ref: StepRef{Key: key, Incarnation: e.Incarnation, Seq: e.Seq}, State: e.From, Effect: typesv1.Effect(e.Effect),
+		Outcome: Outcome{Conformance: conformance.OK}, Verdict: typesv1.Verdict_VERDICT_OK, Index: e.Index,
+	}
+	if e.Seq == 0 || e.Incarnation != rec.incarnation {
+		return
+	}
+	if res.Spec = rec.spec; rec.live != nil {
+		res.OffModel, res.ModelVersion = rec.live.offModel, s.spec(rec.spec).modelVersion
+	}
+}

@@ -1,0 +1,108 @@
+package fsm
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+func (s *Shard) applyInit(c *statev1.InitInstance) Result {
+	key := KeyOf(c.GetKey())
+	body := s.initBody(c)
+	rec := s.record(key)
+	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
+		return reused(c.GetRequestId())
+	}
+	if rec != nil {
+		if rec.live != nil && c.GetRequestId() != "" && rec.live.initRequest == c.GetRequestId() {
+			if !body.Is(rec.live.initHash) {
+				return reused(c.GetRequestId())
+			}
+			first, ok := rec.window.Find(c.GetRequestId())
+			if !ok {
+				first = s.recall(rec, requests.Init, 1)
+			}
+			return Result{Value: s.firstAnswer(rec, first, model.Init(""))}
+		}
+		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Init, body, model.Init(c.GetInitialState())); done {
+			return res
+		}
+		if rec.live != nil {
+			return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
+				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first", key.ID, rec.live.spec.Name, rec.live.seq)
+		}
+	}
+	if s.forgotten(&requests.Window{}, c.GetRequestId()) {
+		return forgotten(c.GetRequestId())
+	}
+	sp, err := s.specToBegin(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
+	if err != nil {
+		return Result{Err: err}
+	}
+	state := cmp.Or(c.GetInitialState(), sp.definition.GetInitialState())
+	if state == "" {
+		return noInitialState(sp)
+	}
+	next := s.nextRecord(key, rec, sp, c.GetMeta(), c.GetEventClock())
+	next.live.initRequest, next.live.initHash = c.GetRequestId(), body.Hash
+	res := s.storeStep(next, sp, model.Init(state), request{id: c.GetRequestId(), kind: requests.Init, hash: body.Hash, given: given{eventTime: c.GetEventTime()}, arrived: s.now})
+	if res.Err == nil {
+		s.began(rec, next, state)
+		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
+	}
+	return res
+}
+
+// specToBegin is specForNew for an instance whose first step is judged.
+func (s *Shard) specToBegin(key SpecKey, refused string) (*specState, *Error) {
+	p, err := s.specForNew(key, refused)
+	if err == nil && p.mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
+		return nil, Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
+			"the specification %q has no implementation model and does not allow learning one: import a model, or set on_missing_model: learn", key.Name)
+	}
+	return p, err
+}
+
+func noInitialState(p *specState) Result {
+	return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification %q has no transitions and so no initial state: name the state to begin in", p.key.Name)
+}
+
+// nextRecord returns the record for a new instance, which has no step yet. old is the record of the identifier, if there is one.
+func (s *Shard) nextRecord(key Key, old *record, p *specState, meta map[string]string, eventClock bool) *record {
+	next := &record{key: key, incarnation: s.nextIncarnation(), spec: p.key}
+	if old != nil {
+		// One entry may begin several instances with the identifier, one after another. Each needs its own incarnation.
+		next.incarnation = max(next.incarnation, old.incarnation+1)
+		next.window, next.lost, next.positions = old.window, old.lostFor(p.key.Name), old.positions
+	}
+	next.live = &instance{incarnation: next.incarnation, spec: p.key, createdAt: s.now, history: history{first: 1}}
+	for _, k := range slices.Sorted(maps.Keys(meta)) {
+		next.live.meta = append(next.live.meta, &statev1.MetaEntry{Key: k, Value: meta[k]})
+	}
+	if eventClock {
+		next.live.rules = &statev1.RuleState{EventClock: true}
+	}
+	return next
+}
+
+// began counts and reports an instance that has its first step. old is as in nextRecord.
+func (s *Shard) began(old, rec *record, state string) {
+	s.live++
+	s.keepPositionsOf(old, rec.spec)
+	first := StepRef{Key: rec.key, Incarnation: rec.incarnation, Seq: 1}
+	s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: rec.spec.Proto(), Step: first.Proto(), State: state})
+	s.beginHolds(rec)
+}
+
+// keepPositionsOf is called when an identifier gets a new instance. If that has another specification than the last, its marks
+// will not count for the records of the last.
+func (s *Shard) keepPositionsOf(old *record, next SpecKey) {
+	if old != nil && old.spec.Name != "" && old.spec.Name != next.Name {
+		s.marks.keep(old.key, old.spec.Name, groupOf(old.key), old.positions.all())
+	}
+}

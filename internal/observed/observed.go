@@ -1,0 +1,20 @@
+// Package observed recognises the steps that were read from a running system. Clients and servers must agree on which they are.
+package observed
+
+import spexv1 "github.com/spexio/spex/proto/spex/v1"
+
+// Is reports whether a step lacks an action, or has a field for observations.
+func Is(r *spexv1.TransitionRequest) bool {
+	return r.GetAction() == "" || r.FromState != "" || r.Position != nil || r.Spec != "" || r.Adopt || r.SkipUnknown || Standalone(r) ||
+		r.SpecVersion != 0 || len(r.Meta) > 0 || r.EventClock || r.MinCatalogIndex != 0
+}
+
+// MayBegin reports whether a step begins its instance if that is unknown.
+func MayBegin(r *spexv1.TransitionRequest) bool {
+	return r.GetBegins() || r.GetSnapshot() || r.GetResync() || r.GetAdopt() && !r.GetForget()
+}
+
+// Standalone reports whether a step follows from no other, whatever its fields after and from_state say.
+func Standalone(r *spexv1.TransitionRequest) bool {
+	return r.GetBegins() || r.GetSnapshot() || r.GetResync() || r.GetForget()
+}
