@@ -1,0 +1,135 @@
+package postgres
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// answerTime is how long a server may take to accept a connection or to answer a short query.
+const answerTime = 30 * time.Second
+
+// The error codes of PostgreSQL that need more than another attempt.
+const (
+	codeNoLogin     = "28000"
+	codeBadPassword = "28P01"
+	codeNoDatabase  = "3D000"
+	codeNoRight     = "42501"
+	codeUndefined   = "42704"
+	codeBadSetting  = "22023"
+	codeInUse       = "55006"
+)
+
+// codeOf returns the code of an error of the server, or "".
+func codeOf(err error) string {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.Code
+	}
+	return ""
+}
+
+// A fatal error ends the run. Any other is an outage.
+type fatal struct{ error }
+
+func (f fatal) Unwrap() error { return f.error }
+
+// connect opens an ordinary connection, or one for replication.
+func (s *reader) connect(ctx context.Context, replication bool) (*pgconn.PgConn, error) {
+	c := s.url.Copy()
+	if replication {
+		c.RuntimeParams["replication"] = "database"
+		c.RuntimeParams["idle_session_timeout"] = "0" // it waits while a dry run reads the rows
+	}
+	conn, err := pgconn.ConnectConfig(ctx, c)
+	switch code := codeOf(err); {
+	case code == codeUndefined || code == codeBadSetting:
+		// The server's message quotes the parameter, which may be the tail of a password.
+		return nil, fatal{fmt.Errorf("the server refuses a parameter of the connection string in %s, or is older than PostgreSQL 15: its log names the parameter", s.URLEnv)}
+	case !s.connected && (code == codeNoLogin || code == codeBadPassword || code == codeNoDatabase || code == codeNoRight):
+		return nil, fatal{fmt.Errorf("%w: correct %s", err, s.URLEnv)}
+	case err != nil:
+		return nil, err
+	}
+	// Such a database may hold any bytes, and would refuse to send them as UTF-8.
+	if conn.ParameterStatus("server_encoding") == "SQL_ASCII" {
+		if err := conn.Exec(ctx, "set client_encoding = 'SQL_ASCII'").Close(); err != nil {
+			hangUp(conn)
+			return nil, err
+		}
+	}
+	return conn, nil
+}
+
+// hangUp closes a connection, and lets it cancel a command that still runs.
+func hangUp(conn *pgconn.PgConn) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	_ = conn.Close(ctx) // the socket is closed in any case
+	select {
+	case <-conn.CleanupDone():
+	case <-ctx.Done():
+	}
+}
+
+// A db is an ordinary connection for short queries. It may be used concurrently.
+type db struct {
+	mu   sync.Mutex // guards conn
+	conn *pgconn.PgConn
+}
+
+// query returns the rows of a statement, whose columns are named like the fields of T.
+func query[T any](ctx context.Context, d *db, sql string, args ...any) ([]T, error) {
+	params := make([][]byte, len(args))
+	for i, a := range args {
+		params[i] = fmt.Append([]byte{}, a)
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	result := d.conn.ExecParams(ctx, "select row_to_json(q) from ("+sql+") q", params, nil, nil, nil).Read()
+	if result.Err != nil {
+		return nil, result.Err
+	}
+	rows := make([]T, len(result.Rows))
+	for i, row := range result.Rows {
+		if err := json.Unmarshal(row[0], &rows[i]); err != nil {
+			return nil, fmt.Errorf("read the server's answer: %w", err)
+		}
+	}
+	return rows, nil
+}
+
+// queryRow is query for a statement that always has one row.
+func queryRow[T any](ctx context.Context, d *db, sql string, args ...any) (row T, err error) {
+	rows, err := query[T](ctx, d, sql, args...)
+	if err != nil {
+		return row, err
+	}
+	if len(rows) != 1 {
+		return row, fmt.Errorf("the server answered with %d rows instead of one", len(rows))
+	}
+	return rows[0], nil
+}
+
+// identifier quotes a name for SQL.
+func identifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+
+// literal quotes a text for SQL and for the commands of replication.
+func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
+
+// pause waits for a time, or until ctx ends.
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

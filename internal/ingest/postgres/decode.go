@@ -1,0 +1,229 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/spexio/spex/internal/ingest/source"
+)
+
+// A decoder turns the messages of pgoutput into records.
+//
+// Deletes wait for the end of their transaction, since a row that is inserted again has only
+// been updated: pg-boss fails a job in this way, and PostgreSQL so moves a row to another
+// partition. They keep their own positions. So if the instance has gone on under another
+// key, Spex drops the delete as older than what it has.
+type decoder struct {
+	*session
+	span
+	// relations has nil for the tables of the publication that are not the mapping's.
+	relations map[uint32]*relation
+	// bases has the base types of domains.
+	bases map[uint32]uint32
+
+	// open is set within a transaction, and the rest is about that.
+	open    bool
+	commit  origin
+	changes uint32
+	deletes deletes
+	// truncated has the position of the last TRUNCATE of each table.
+	truncated map[*table]source.Position
+
+	text []byte
+}
+
+// A relation is a table as the stream describes it at present.
+type relation struct {
+	*shape
+	stream string
+	// place is the prefix of the places in the transaction that commits at placeOf.
+	place   string
+	placeOf pglogrepl.LSN
+}
+
+func newDecoder(s *session, sp span) *decoder {
+	return &decoder{session: s, span: sp, relations: map[uint32]*relation{}, bases: map[uint32]uint32{}, truncated: map[*table]source.Position{}}
+}
+
+func (d *decoder) decode(ctx context.Context, message pglogrepl.Message) error {
+	switch m := message.(type) {
+	case *pglogrepl.TypeMessage:
+		if m.Namespace == "" { // pg_catalog
+			d.bases[m.DataType] = builtinTypes[m.Name]
+		}
+	case *pglogrepl.RelationMessage:
+		d.describe(m)
+	case *pglogrepl.BeginMessage:
+		d.open, d.commit, d.changes = true, origin{m.FinalLSN, m.Xid, m.CommitTime}, 0
+	case *pglogrepl.InsertMessage:
+		return d.change(ctx, m.RelationID, 'c', 0, nil, m.Tuple)
+	case *pglogrepl.UpdateMessage:
+		return d.change(ctx, m.RelationID, 'u', m.OldTupleType, m.OldTuple, m.NewTuple)
+	case *pglogrepl.DeleteMessage:
+		return d.change(ctx, m.RelationID, 'd', m.OldTupleType, m.OldTuple, nil)
+	case *pglogrepl.TruncateMessage:
+		d.changes++
+		for _, id := range m.RelationIDs {
+			if r := d.relations[id]; r != nil {
+				d.truncated[r.table] = d.position(r.stream, d.commit.lsn, d.changes)
+			}
+		}
+	case *pglogrepl.CommitMessage:
+		d.open = false
+		return d.finish(ctx)
+	}
+	return nil
+}
+
+func (d *decoder) describe(m *pglogrepl.RelationMessage) {
+	i := slices.IndexFunc(d.tables, func(t *table) bool { return t.OID == m.RelationID })
+	if i < 0 {
+		return
+	}
+	r := &relation{shape: newShape(d.Database, d.tables[i]), stream: d.streamOf(d.tables[i])}
+	for _, c := range m.Columns {
+		typ, isDomain := d.bases[c.DataType]
+		if !isDomain {
+			typ = c.DataType
+		}
+		key := c.Flags&1 != 0
+		if m.ReplicaIdentity == 'f' { // then all columns have the flag
+			key = slices.Contains(r.table.Key, c.Name)
+		}
+		r.add(c.Name, typ, key)
+	}
+	d.relations[m.RelationID] = r
+}
+
+func values(t *pglogrepl.TupleData) []value {
+	if t == nil {
+		return nil
+	}
+	row := make([]value, len(t.Columns))
+	for i, c := range t.Columns {
+		row[i] = value{text: c.Data, null: c.DataType == pglogrepl.TupleDataTypeNull, absent: c.DataType == pglogrepl.TupleDataTypeToast}
+	}
+	return row
+}
+
+// trimOld reports whether an old row is whole. If it is only a key, the nulls that stand for the
+// other columns become absent. The kind of the tuple tells the truth only without partitions:
+// it follows the replica identity of the root, and the values follow that of the partition.
+func (r *relation) trimOld(old []value, kind uint8) (whole bool) {
+	whole = kind == pglogrepl.UpdateMessageTupleTypeOld && r.table.Kind != "p"
+	for i, v := range old {
+		whole = whole || r.hasKey() && !r.columns[i].key && !v.null
+	}
+	for i := range old {
+		old[i].absent = old[i].absent || !whole && old[i].null
+	}
+	return whole
+}
+
+func (r *relation) hasKey() bool {
+	return slices.ContainsFunc(r.columns, func(c column) bool { return c.key })
+}
+
+// change takes an insert (c), an update (u) or a delete (d).
+func (d *decoder) change(ctx context.Context, id uint32, op byte, oldKind uint8, oldTuple, newTuple *pglogrepl.TupleData) error {
+	d.changes++
+	r := d.relations[id]
+	if r == nil {
+		return nil
+	}
+	old, row := values(oldTuple), values(newTuple)
+	var before []byte
+	if old != nil {
+		gone := deleted{relation: id, change: d.changes, whole: r.trimOld(old, oldKind)}
+		// An unchanged TOAST value is not sent again, but the old row may have it.
+		for i := range row {
+			if row[i].absent {
+				row[i] = old[i]
+			}
+		}
+		gone.row = slices.Clone(r.object(old))
+		if op == 'd' || r.hasKey() && r.keyOf(old) != r.keyOf(row) {
+			if err := d.deletes.add(r, old, gone); err != nil || op == 'd' {
+				return err
+			}
+			d.changes++
+		}
+		if gone.whole {
+			before = gone.row
+		}
+	}
+	if gone, found, err := d.deletes.take(r, row); err != nil {
+		return err
+	} else if found {
+		if op, before = 'u', nil; gone.whole {
+			before = gone.row
+		}
+	}
+	after := r.object(row)
+	if op == 'u' {
+		known := before
+		if known == nil {
+			known = after
+		}
+		if err := d.resync(ctx, r, known); err != nil {
+			return err
+		}
+	}
+	return d.put(ctx, r, source.Change, d.changes, r.appendRecord(d.text[:0], op, before, after, d.commit))
+}
+
+// resync goes before a change while a gap is being closed. Its position is the end of the gap, so
+// it counts only if the instance has had no record since, and then keeps the change from being
+// judged against the state from before the gap.
+func (d *decoder) resync(ctx context.Context, r *relation, row []byte) error {
+	if d.gapEnd == 0 {
+		return nil
+	}
+	return ofSink(ctx, d.sink.Put(ctx, source.Record{
+		JSON: string(r.appendRecord(nil, 'r', nil, row, origin{lsn: d.gapEnd})), Kind: source.Resync,
+		Place: d.placeOf(r, d.changes), Position: d.position(r.stream, d.gapEnd, 0),
+	}))
+}
+
+func (d *decoder) placeOf(r *relation, change uint32) source.Place {
+	if r.placeOf != d.commit.lsn {
+		r.placeOf, r.place = d.commit.lsn, fmt.Sprintf("%s, commit %s, change ", r.table, d.commit.lsn)
+	}
+	return source.Place{Prefix: r.place, Number: int64(change)}
+}
+
+func (d *decoder) put(ctx context.Context, r *relation, kind source.Kind, change uint32, text []byte) error {
+	d.text = text
+	return ofSink(ctx, d.sink.Put(ctx, source.Record{
+		JSON: string(text), Kind: kind, Place: d.placeOf(r, change), Position: d.position(r.stream, d.commit.lsn, change), Time: d.commit.time,
+	}))
+}
+
+// finish hands over what the transaction has removed for good.
+func (d *decoder) finish(ctx context.Context) error {
+	if err := d.deletes.drain(func(gone deleted) error {
+		r := d.relations[gone.relation]
+		if gone.whole {
+			if err := d.resync(ctx, r, gone.row); err != nil {
+				return err
+			}
+		}
+		return d.put(ctx, r, source.Delete, gone.change, r.appendRecord(d.text[:0], 'd', gone.row, nil, d.commit))
+	}); err != nil || len(d.truncated) == 0 {
+		return err
+	}
+	gone := source.Gone{Gap: d.gapEnd != 0}
+	var names []string
+	for t, position := range d.truncated {
+		gone.Before, names = append(gone.Before, position), append(names, t.String())
+	}
+	clear(d.truncated)
+	n, err := d.sweep(ctx, gone)
+	if err == nil {
+		d.Log.Info("TRUNCATE counts as the deletion of all rows", "tables", names, "commit", d.commit.lsn.String(), "instances", n)
+	}
+	return err
+}

@@ -1,0 +1,253 @@
+package postgres
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/spexio/spex/internal/ingest/source"
+)
+
+// A session is the work of a source between two outages of the database.
+type session struct {
+	*reader
+	*setup
+	history
+	db   *db
+	sink source.Sink
+	// run ends when the source is told to stop, and not in an outage.
+	run context.Context
+	// reading is set once records flow. Until then the status stays what it was.
+	reading atomic.Bool
+}
+
+// streamOf names the positions of a table.
+func (s *session) streamOf(t *table) string {
+	return fmt.Sprintf("pg:%s:%d:%d", s.system, s.DatabaseOID, t.OID)
+}
+
+// ofSink marks an error of the sink as one that ends the run, unless ctx is its reason.
+func ofSink(ctx context.Context, err error) error {
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return fatal{err}
+}
+
+// read brings the slot into being if need be, and then follows it.
+func (s *session) read(ctx context.Context) error {
+	conn, err := s.connect(ctx, true)
+	if err != nil {
+		return err
+	}
+	defer hangUp(conn)
+	if s.history, err = readHistory(ctx, conn); err != nil {
+		return err
+	}
+	if s.ReadOnly {
+		return s.look(ctx, conn)
+	}
+	sl, err := s.usableSlot(ctx)
+	if err != nil {
+		return err
+	}
+	var from pglogrepl.LSN
+	if sl.Name != s.Slot {
+		if from, err = s.adopt(ctx, conn, sl.Name); err != nil {
+			return err
+		}
+	}
+	if s.Version >= 170000 && !sl.Failover {
+		if err := conn.Exec(ctx, "ALTER_REPLICATION_SLOT "+identifier(s.Slot)+" (FAILOVER true)").Close(); err != nil {
+			return fmt.Errorf("make %s a failover slot: %w", s.Slot, err)
+		}
+	}
+	s.Log.Info("following changes", "database", s.Database, "slot", s.Slot)
+	return s.follow(ctx, conn, span{slot: s.Slot, from: from})
+}
+
+// usableSlot returns the slot to go on with, and drops the others. It has no name if there is
+// none, and then s.gap says whether there was one.
+func (s *session) usableSlot(ctx context.Context) (slot, error) {
+	slots, err := s.slots(ctx, s.db)
+	if err != nil {
+		return slot{}, err
+	}
+	var usable slot
+	for _, sl := range slots {
+		if usable.Name == "" && !sl.Lost {
+			usable = sl
+		} else if err := dropSlot(ctx, s.db, sl.Name); err != nil {
+			return slot{}, err
+		}
+	}
+	if usable.Name != "" {
+		s.hadSlot = true
+		return usable, nil
+	}
+	reason, lost := "it was dropped, or did not survive a failover or an upgrade", s.hadSlot
+	if len(slots) > 0 {
+		reason, lost = "the server gave it up, as it does beyond max_slot_wal_keep_size", true
+	}
+	if inventory, ok := s.sink.(source.Inventory); ok && !lost {
+		if lost, err = inventory.Known(ctx); err != nil {
+			return slot{}, ofSink(ctx, err)
+		}
+	}
+	if lost {
+		s.noteGap(reason)
+	}
+	return slot{}, nil
+}
+
+// noteGap reports a gap, once however many attempts it takes to close it.
+func (s *session) noteGap(reason string) {
+	if !s.gap {
+		s.gap = true
+		s.gaps.Add(1)
+		s.Log.Warn("gap: changes were lost with the replication slot, and stay unchecked; instances move to the present state of their rows without verdicts",
+			"slot", s.Slot, "reason", reason)
+	}
+}
+
+// adopt hands over the existing rows, or the rest of them if the slot exists, and gives the slot
+// its plain name. It returns the LSN up to which the changes are stored.
+func (s *session) adopt(ctx context.Context, conn *pgconn.PgConn, name string) (pglogrepl.LSN, error) {
+	at, resumed := s.progressOf(name)
+	// A new slot is temporary at first, since its name must say where a gap ends.
+	snap, err := s.export(ctx, conn)
+	if err != nil {
+		return 0, err
+	}
+	defer snap.close()
+	if !resumed {
+		if at = (progress{}); s.gap {
+			at.gapEnd = snap.lsn
+		}
+		name = s.nameOf(at)
+		if _, err := query[struct{}](ctx, s.db, "select pg_copy_logical_replication_slot($1, $2, false)", snap.slot, name); err != nil {
+			return 0, fmt.Errorf("create slot %s: %w", name, err)
+		}
+		s.hadSlot = true
+	}
+	if err := conn.Exec(ctx, "DROP_REPLICATION_SLOT "+identifier(snap.slot)).Close(); err != nil {
+		return 0, fmt.Errorf("drop slot %s: %w", snap.slot, err)
+	}
+	kind := source.Snapshot
+	if at.gapEnd != 0 {
+		kind = source.Resync
+		s.noteGap("an earlier run began to close this gap")
+	}
+	if resumed {
+		if err := s.catchUp(ctx, span{slot: name, until: snap.lsn, gapEnd: at.gapEnd}); err != nil {
+			return 0, err
+		}
+	}
+	s.Log.Info("reading the existing rows", "resumed", resumed, "slot", name)
+	rows, err := snap.read(ctx, kind, at, func(p progress) error {
+		from := name
+		name = s.nameOf(p)
+		return renameSlot(ctx, s.db, from, name)
+	})
+	if err != nil {
+		return 0, err
+	}
+	gone := 0
+	if at.gapEnd != 0 {
+		if gone, err = s.sweepGap(ctx, at.gapEnd); err != nil {
+			return 0, err
+		}
+	}
+	if err := renameSlot(ctx, s.db, name, s.Slot); err != nil {
+		return 0, err
+	}
+	if s.gap {
+		s.Log.Info("the gap is closed", "rows", rows, "deleted_meanwhile", gone)
+	} else {
+		s.Log.Info("the existing rows are stored", "rows", rows)
+	}
+	s.gap = false
+	return snap.lsn, nil
+}
+
+// catchUp follows a slot for a span that ends. A connection is of no further use after that.
+func (s *session) catchUp(ctx context.Context, sp span) error {
+	conn, err := s.connect(ctx, true)
+	if err != nil {
+		return err
+	}
+	defer hangUp(conn)
+	return s.follow(ctx, conn, sp)
+}
+
+// sweepGap reports the rows that were deleted in a gap: every other has a later record by now.
+func (s *session) sweepGap(ctx context.Context, end pglogrepl.LSN) (int, error) {
+	gone := source.Gone{Gap: true}
+	for _, t := range s.tables {
+		gone.Before = append(gone.Before, s.position(s.streamOf(t), end, 0))
+	}
+	return s.sweep(ctx, gone)
+}
+
+func (s *session) sweep(ctx context.Context, gone source.Gone) (int, error) {
+	inventory, ok := s.sink.(source.Inventory)
+	if !ok {
+		return 0, nil
+	}
+	n, err := inventory.Sweep(ctx, gone)
+	return n, ofSink(ctx, err)
+}
+
+// look reads rows and changes by a temporary slot, which ends with the connection.
+func (s *session) look(ctx context.Context, conn *pgconn.PgConn) error {
+	snap, err := s.export(ctx, conn)
+	if err != nil {
+		return err
+	}
+	defer snap.close()
+	kind := source.Snapshot
+	if s.hadSlot {
+		kind = source.Resync
+		s.noteGap("the connection ended, and its temporary slot with it")
+	}
+	s.hadSlot = true
+	if _, err := snap.read(ctx, kind, progress{}, func(progress) error { return nil }); err != nil {
+		return err
+	}
+	s.gap = false
+	s.Log.Info("following changes", "database", s.Database)
+	return s.follow(ctx, conn, span{slot: snap.slot})
+}
+
+// export creates a temporary slot, and opens the snapshot at which it begins.
+func (s *session) export(ctx context.Context, conn *pgconn.PgConn) (*snapshot, error) {
+	name := s.prefix() + "tmp" + strings.ToLower(rand.Text())
+	slow := time.AfterFunc(5*s.poll, func() {
+		s.Log.Info("waiting for the database's open transactions to end, before a slot can begin; pg_stat_activity lists them")
+	})
+	created, err := pglogrepl.CreateReplicationSlot(ctx, conn, identifier(name), "pgoutput",
+		pglogrepl.CreateReplicationSlotOptions{Temporary: true, SnapshotAction: "(SNAPSHOT 'export')"})
+	slow.Stop()
+	if err != nil {
+		return nil, fmt.Errorf("create a replication slot: %w", err)
+	}
+	snap := &snapshot{session: s, slot: name}
+	if snap.lsn, err = pglogrepl.ParseLSN(created.ConsistentPoint); err != nil {
+		return nil, err
+	}
+	if err := snap.open(ctx, created.SnapshotName); err != nil {
+		return nil, err
+	}
+	// Any command ends the transaction in which the slot offers its snapshot.
+	if _, err := pglogrepl.IdentifySystem(ctx, conn); err != nil {
+		snap.close()
+		return nil, err
+	}
+	return snap, nil
+}

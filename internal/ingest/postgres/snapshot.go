@@ -1,0 +1,187 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/spexio/spex/internal/ingest/source"
+)
+
+// A snapshot is the database as it was at an LSN. It holds a lock on a table only during a
+// query, and never while it waits for Spex: a migration that waited for the lock would make
+// the application wait too.
+type snapshot struct {
+	*session
+	// slot is the temporary slot that exported it.
+	slot string
+	lsn  pglogrepl.LSN
+	tx   *db
+	rows spool
+}
+
+func (s *snapshot) open(ctx context.Context, name string) error {
+	conn, err := s.connect(ctx, false)
+	if err != nil {
+		return err
+	}
+	s.tx = &db{conn: conn}
+	if err := conn.Exec(ctx, "begin isolation level repeatable read, read only; set transaction snapshot "+literal(name)+
+		"; set local enable_seqscan = off; set local max_parallel_workers_per_gather = 0; set local row_security = off; savepoint unlocked").Close(); err != nil {
+		s.close()
+		return fmt.Errorf("open the snapshot: %w", err)
+	}
+	return nil
+}
+
+// close may be called again.
+func (s *snapshot) close() {
+	hangUp(s.tx.conn)
+	s.rows.reset()
+}
+
+// unlock releases the locks of the queries so far. The snapshot stays.
+func (s *snapshot) unlock(ctx context.Context) error {
+	return s.tx.conn.Exec(ctx, "rollback to unlocked").Close()
+}
+
+// A scan reads one part of a table.
+type scan struct {
+	table *table
+	part  part
+	// from is the statement up to the condition on pages.
+	from  string
+	pages uint32
+}
+
+// scans returns the parts in the order of their OIDs, beginning with the part first.
+func (s *snapshot) scans(ctx context.Context, first uint32) ([]scan, error) {
+	var scans []scan
+	for _, t := range s.tables {
+		parts, err := query[part](ctx, s.tx, partsSQL, t.OID)
+		if err != nil {
+			return nil, fmt.Errorf("look up the partitions of %s: %w", t, err)
+		}
+		for _, p := range parts {
+			if p.OID >= first {
+				scans = append(scans, scan{table: t, part: p})
+			}
+		}
+	}
+	slices.SortFunc(scans, func(a, b scan) int { return cmp.Compare(a.part.OID, b.part.OID) })
+	return scans, nil
+}
+
+// prepare finds the statement and the size of a scan.
+func (s *snapshot) prepare(ctx context.Context, sc *scan) error {
+	found, err := queryRow[struct {
+		Pages  uint32
+		Bounds string
+	}](ctx, s.tx, `select pg_relation_size($1::oid) / current_setting('block_size')::int as pages, pg_get_partition_constraintdef($1) as bounds`, sc.part.OID)
+	if err != nil {
+		return err
+	}
+	var columns []string
+	for _, name := range sc.table.Columns {
+		columns = append(columns, identifier(name))
+	}
+	rows := "only " + sc.part.quoted() + " where"
+	if sc.part.OID != sc.table.OID && !sc.part.Readable {
+		// A right on a table does not reach its partitions. The bounds spare the others a scan.
+		rows = fmt.Sprintf("%s where tableoid = %d and (%s) and", sc.table.quoted(), sc.part.OID, cmp.Or(found.Bounds, "true"))
+	}
+	sc.pages, sc.from = found.Pages, fmt.Sprintf("select %s from %s (%s)", strings.Join(columns, ", "), rows, cmp.Or(sc.table.Filter, "true"))
+	return s.finishQuery(ctx, sc)
+}
+
+// finishQuery fails if the part has been rewritten: then its rows have other places, or are
+// invisible to the snapshot.
+func (s *snapshot) finishQuery(ctx context.Context, sc *scan) error {
+	now, err := queryRow[struct{ File uint32 }](ctx, s.tx, "select pg_relation_filenode($1::oid)::int8 as file", sc.part.OID)
+	if err != nil {
+		return err
+	}
+	if now.File != sc.part.File {
+		return fmt.Errorf("%s was rewritten meanwhile, and will be read again", sc.part.quoted())
+	}
+	return s.unlock(ctx)
+}
+
+// read hands over the rows from a point on, and returns their number once all are stored. It
+// calls save now and then with the progress that is stored. It closes the snapshot.
+func (s *snapshot) read(ctx context.Context, kind source.Kind, at progress, save func(progress) error) (int64, error) {
+	scans, err := s.scans(ctx, at.part)
+	if err != nil {
+		return 0, err
+	}
+	s.begin()
+	var (
+		count  int64
+		stored atomic.Pointer[progress]
+		saves  int
+		saved  = time.Now()
+	)
+	for _, sc := range scans {
+		if err := s.prepare(ctx, &sc); err != nil {
+			return 0, fmt.Errorf("read the rows of %s: %w", sc.table, err)
+		}
+		if sc.part.OID != at.part || sc.part.File != at.file {
+			at.part, at.file, at.page = sc.part.OID, sc.part.File, 0
+		}
+		record := source.Record{Kind: kind, Position: s.position(s.streamOf(sc.table), s.lsn, 0), Place: source.Place{Prefix: sc.table.String() + ", existing row "}}
+		for at.page < sc.pages {
+			end := at.page + min(s.pages, sc.pages-at.page)
+			if err := s.fetch(ctx, &sc, at.page, end); err != nil {
+				return 0, fmt.Errorf("read the rows of %s: %w", sc.table, err)
+			}
+			if err := s.rows.drain(func(_ int64, row []byte) error {
+				count++
+				record.JSON, record.Place.Number = string(row), count
+				return ofSink(ctx, s.sink.Put(ctx, record))
+			}); err != nil {
+				return 0, err
+			}
+			at.page = end
+			s.sink.Mark(func(p progress) func() { return func() { stored.Store(&p) } }(at))
+			if p := stored.Load(); p != nil && time.Since(saved) >= s.save<<min(saves, 5) {
+				if err := save(*p); err != nil {
+					return 0, err
+				}
+				saves, saved = saves+1, time.Now()
+			}
+		}
+	}
+	s.close()
+	return count, ofSink(ctx, s.sink.Flush(ctx))
+}
+
+// fetch puts the records of a range of pages into s.rows.
+func (s *snapshot) fetch(ctx context.Context, sc *scan, page, end uint32) error {
+	result := s.tx.conn.ExecParams(ctx, fmt.Sprintf("%s and ctid >= '(%d,0)' and ctid < '(%d,0)'", sc.from, page, end), nil, nil, nil, nil)
+	shape := newShape(s.Database, sc.table)
+	for _, f := range result.FieldDescriptions() {
+		shape.add(f.Name, f.DataTypeOID, false)
+	}
+	var (
+		text []byte
+		row  = make([]value, len(shape.columns))
+		err  error
+	)
+	for err == nil && result.NextRow() {
+		for i, v := range result.Values() {
+			row[i] = value{text: v, null: v == nil}
+		}
+		text = shape.appendRecord(text[:0], 'r', nil, shape.object(row), origin{lsn: s.lsn})
+		_, err = s.rows.add(text)
+	}
+	if _, closed := result.Close(); err != nil || closed != nil {
+		return cmp.Or(err, closed)
+	}
+	return s.finishQuery(ctx, sc)
+}

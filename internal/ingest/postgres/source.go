@@ -1,0 +1,152 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/spexio/spex/internal/ingest/source"
+)
+
+// tuning has the numbers that tests change.
+type tuning struct {
+	// poll is the time between two confirmations, two looks at the slot, and two attempts.
+	poll time.Duration
+	// recheck is the time between two checks of the catalog while the source runs.
+	recheck time.Duration
+	// save is the time until the progress of a snapshot is first saved. It doubles five times.
+	save time.Duration
+	// pages is how many pages of a table one query reads.
+	pages uint32
+	// warnAt is the size of the kept WAL, in bytes, at which the warnings begin.
+	warnAt int64
+}
+
+// reader is the source. It outlasts its sessions.
+type reader struct {
+	Config
+	source.Options
+	tuning
+	url *pgconn.Config
+
+	// connected is set once the database has passed the checks. From then on a refused login is an outage.
+	connected bool
+	// hadSlot is set once this run has had a slot, and gap from the loss of one until the next has its name.
+	hadSlot, gap bool
+	gaps         atomic.Int64
+}
+
+// New returns the source for a mapping. It does not connect.
+func New(c Config, o source.Options) (source.Source, error) {
+	s, err := newReader(c, o.Name, o.Getenv)
+	if err != nil {
+		return nil, err
+	}
+	s.Options = o
+	return s, nil
+}
+
+func newReader(c Config, name string, getenv func(string) string) (*reader, error) {
+	c, err := c.withDefaults(name)
+	if err != nil {
+		return nil, err
+	}
+	url, err := parseURL(c.URLEnv, getenv(c.URLEnv))
+	if err != nil {
+		return nil, err
+	}
+	return &reader{Config: c, url: url, tuning: tuning{poll: time.Second, recheck: time.Minute, save: time.Second, pages: 64, warnAt: 1 << 30}}, nil
+}
+
+// Read implements source.Source. It never returns nil.
+func (s *reader) Read(ctx context.Context, sink source.Sink) error {
+	defer func() {
+		if s.hadSlot && !s.ReadOnly {
+			s.Log.Warn("the replication slot stays, and keeps WAL on the database's disk until the next start; to stop for good, run 'spex ingest drop-slot'", "slot", s.Slot)
+		}
+	}()
+	for failures := 0; ; failures++ {
+		began := time.Now()
+		err := s.attempt(ctx, sink)
+		if f, ok := errors.AsType[fatal](err); ok {
+			return f.error
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if codeOf(err) == codeInUse { // by a copy whose end the server has not noticed yet
+			s.report(sink, source.Status{Standby: true})
+		} else {
+			s.report(sink, source.Status{Err: err})
+		}
+		if time.Since(began) > answerTime {
+			failures = 0
+		}
+		if err := pause(ctx, s.poll/4<<min(failures, 4)); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *reader) report(sink source.Sink, status source.Status) {
+	status.Gaps = int(s.gaps.Load())
+	sink.Report(status)
+}
+
+// attempt connects, waits for its turn, and reads until something fails.
+func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
+	conn, err := s.connect(ctx, false)
+	if err != nil {
+		return err
+	}
+	defer hangUp(conn)
+	d := &db{conn: conn}
+	for !s.ReadOnly {
+		got, err := s.lock(ctx, d)
+		if err != nil {
+			return fmt.Errorf("take the lock of slot %s: %w", s.Slot, err)
+		}
+		if got {
+			break
+		}
+		s.report(sink, source.Status{Standby: true})
+		if err := pause(ctx, s.poll); err != nil {
+			return err
+		}
+	}
+	found, err := s.check(ctx, d, !s.connected)
+	if err != nil {
+		return err
+	}
+	if !s.connected {
+		s.connected = true
+		s.warnAtStart(found)
+	}
+	ses := &session{reader: s, setup: found, db: d, sink: sink, run: ctx}
+	// The session must end with this connection, even while it waits for Spex: the lock is
+	// gone, and a server that shuts down waits for those who still read its WAL.
+	ctx, cancel := context.WithCancelCause(ctx)
+	watched := make(chan struct{})
+	go func() {
+		defer close(watched)
+		cancel(ses.watch(ctx))
+	}()
+	cancel(ses.read(ctx))
+	<-watched
+	return context.Cause(ctx)
+}
+
+func (s *reader) warnAtStart(found *setup) {
+	for _, text := range found.warnings {
+		s.Log.Warn(text)
+	}
+	if found.KeepSize < 0 && !s.ReadOnly {
+		s.Log.Warn("while Spex or this program is down, the replication slot keeps WAL without a limit, and may fill the database's disk",
+			slog.String("slot", s.Slot), slog.String("fix", "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; SELECT pg_reload_conf();"))
+	}
+}

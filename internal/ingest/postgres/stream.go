@@ -1,0 +1,148 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+)
+
+// A span is the part of a slot that is to be followed.
+type span struct {
+	slot string
+	// from is 0 for where the slot stands. until is 0 for no end; a commit at until is left out.
+	from, until pglogrepl.LSN
+	// gapEnd is that of progress, while instances may still have their state from before a gap.
+	gapEnd pglogrepl.LSN
+}
+
+// A follower reads a span, and confirms what is stored.
+type follower struct {
+	*decoder
+	conn *pgconn.PgConn
+	// marked is the LSN up to which all is handed over, and stored that up to which Spex has it.
+	marked pglogrepl.LSN
+	stored atomic.Uint64
+	ended  bool
+}
+
+// follow hands over the changes of a span. It returns nil at its end, when they are stored.
+func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, sp span) error {
+	if err := pglogrepl.StartReplication(ctx, conn, identifier(sp.slot), sp.from, pglogrepl.StartReplicationOptions{
+		PluginArgs: []string{"proto_version '1'", "publication_names " + literal(identifier(s.Publication))},
+	}); err != nil {
+		return fmt.Errorf("read slot %s: %w", sp.slot, err)
+	}
+	s.begin()
+	f := &follower{decoder: newDecoder(s, sp), conn: conn, marked: sp.from}
+	defer f.deletes.reset()
+	f.stored.Store(uint64(sp.from))
+
+	// Confirmations have a goroutine of their own, so that the server hears from us while Put waits for Spex.
+	stop, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for f.confirm() == nil { // receive finds out that the connection is broken
+			select {
+			case <-stop:
+				_ = f.confirm() // without it, the next start reads a little twice
+				return
+			case <-time.After(s.poll):
+			}
+		}
+	}()
+	defer func() {
+		close(stop)
+		<-stopped
+	}()
+	defer context.AfterFunc(ctx, func() { _ = conn.Conn().SetReadDeadline(time.Now()) })()
+
+	err := f.receive(ctx)
+	switch {
+	case err == nil:
+		return ofSink(ctx, s.sink.Flush(ctx))
+	case s.run.Err() != nil:
+		_ = s.sink.Flush(context.WithoutCancel(ctx)) // what is not stored is not confirmed
+	case codeOf(err) == codeUndefined:
+		return fatal{fmt.Errorf("slot %s has changes from a time without publication %s, and cannot pass them: run 'spex ingest drop-slot', and start again: %w", sp.slot, s.Publication, err)}
+	}
+	return fmt.Errorf("read slot %s: %w", sp.slot, err)
+}
+
+// confirm tells the server what it may forget, and asks how far it has read.
+func (f *follower) confirm() error {
+	if err := f.conn.Conn().SetWriteDeadline(time.Now().Add(answerTime)); err != nil {
+		return err
+	}
+	return pglogrepl.SendStandbyStatusUpdate(context.Background(), f.conn,
+		pglogrepl.StandbyStatusUpdate{WALWritePosition: pglogrepl.LSN(f.stored.Load()), ReplyRequested: true})
+}
+
+// receive reads messages up to the end of the span. It uses only the reading half of the connection.
+func (f *follower) receive(ctx context.Context) error {
+	for !f.ended {
+		message, err := f.conn.Frontend().Receive()
+		if err != nil {
+			return err
+		}
+		switch m := message.(type) {
+		case *pgproto3.CopyData:
+			if err := f.take(ctx, m.Data); err != nil {
+				return err
+			}
+		case *pgproto3.ErrorResponse:
+			return pgconn.ErrorResponseToPgError(m)
+		case *pgproto3.CopyDone, *pgproto3.CommandComplete:
+			return errors.New("the server shuts down")
+		}
+	}
+	return nil
+}
+
+func (f *follower) take(ctx context.Context, data []byte) error {
+	switch data[0] {
+	case pglogrepl.PrimaryKeepaliveMessageByteID:
+		alive, err := pglogrepl.ParsePrimaryKeepaliveMessage(data[1:])
+		// This moves the slot past the WAL of other tables and databases.
+		if err == nil && !f.open {
+			f.reached(alive.ServerWALEnd)
+		}
+		return err
+	case pglogrepl.XLogDataByteID:
+		wal, err := pglogrepl.ParseXLogData(data[1:])
+		if err != nil {
+			return err
+		}
+		message, err := pglogrepl.Parse(wal.WALData)
+		if err != nil {
+			return err
+		}
+		if begin, ok := message.(*pglogrepl.BeginMessage); ok && f.until != 0 && begin.FinalLSN >= f.until {
+			f.reached(f.until)
+			return nil
+		}
+		if err := f.decode(ctx, message); err != nil {
+			return err
+		}
+		if commit, ok := message.(*pglogrepl.CommitMessage); ok {
+			f.reached(commit.TransactionEndLSN)
+		}
+	}
+	return nil
+}
+
+// reached notes that every transaction that commits before lsn is handed over.
+func (f *follower) reached(lsn pglogrepl.LSN) {
+	if f.until != 0 && lsn >= f.until {
+		lsn, f.ended = f.until, true
+	}
+	if lsn > f.marked {
+		f.marked = lsn
+		f.sink.Mark(func() { f.stored.Store(uint64(lsn)) })
+	}
+}

@@ -1,0 +1,24 @@
+package source
+
+import "context"
+
+// An Inventory is a Sink that can look at what Spex has from this mapping. A source that
+// keeps nothing of its own needs it to tell a gap from a first start, and to report
+// entities that are gone without a record. Its methods wait out outages, and are for the
+// goroutine that calls Put.
+type Inventory interface {
+	// Known reports whether Spex has an instance with a position of this mapping.
+	Known(ctx context.Context) (bool, error)
+	// Sweep flushes, and then deals with the instances whose entities are gone, as the
+	// mapping's on_delete says. It returns their number once the outcome is stored.
+	Sweep(ctx context.Context, gone Gone) (int, error)
+}
+
+// Gone says that only those entities of some streams still exist that have a record at or
+// after a position.
+type Gone struct {
+	// Before has that position for each of the streams.
+	Before []Position
+	// Gap is set if nobody knows in which state the entities were deleted. Then nothing is judged.
+	Gap bool
+}
