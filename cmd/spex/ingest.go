@@ -61,6 +61,7 @@ status is 0 if every step that was read is stored. docs/ingest.md describes mapp
 	cmd.Flags().BoolVar(&o.failOnDeviation, "fail-on-deviation", false, "exit with status 1 if a step of this run is forbidden or unclear")
 	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
 	o.log.flags(cmd)
+	cmd.AddCommand(newDropSlotCommand(a))
 	return cmd
 }
 

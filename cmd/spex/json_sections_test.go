@@ -41,6 +41,7 @@ var jsonCommands = []jsonSection{
 	{"watch", "main.watchJSON", "There is one for each report or gap, **on its own line**, written immediately."},
 	{"log info", "main.logInfoJSON", ""},
 	{"replay", "main.replayJSON", ""},
+	{"ingest drop-slot", "main.droppedSlotsJSON", ""},
 	{"check", "main.checkJSON", ""},
 	{"diff", "main.reportJSON", ""},
 	{"lts info", "[]main.ltsInfoJSON", "It has one element for each file."},

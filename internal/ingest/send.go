@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -23,6 +24,7 @@ const (
 type Cluster interface {
 	Version(context.Context) (*spexv1.GetVersionResponse, error)
 	GetSpecification(ctx context.Context, name string, version uint64) (*typesv1.Specification, uint64, error)
+	List(context.Context, client.ListFilter) iter.Seq2[*spexv1.Instance, error]
 	TransitionBatch(context.Context, []*spexv1.TransitionRequest) ([]*spexv1.TransitionResult, error)
 }
 

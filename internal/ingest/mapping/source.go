@@ -2,17 +2,21 @@ package mapping
 
 import (
 	"github.com/spexio/spex/internal/ingest/jsonl"
+	"github.com/spexio/spex/internal/ingest/postgres"
 	"github.com/spexio/spex/internal/ingest/source"
 )
 
 // Source is where the records come from. Exactly one field is set. The yaml tags, also those of
 // the configurations, are the keys that a mapping may have.
 type Source struct {
-	JSONL *jsonl.Config `yaml:"jsonl"`
+	JSONL    *jsonl.Config    `yaml:"jsonl"`
+	Postgres *postgres.Config `yaml:"postgres"`
 }
 
 func (s Source) open(o source.Options) (source.Source, error) {
 	switch {
+	case s.Postgres != nil:
+		return postgres.New(*s.Postgres, o)
 	default:
 		return jsonl.New(*s.JSONL, o)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 )
 
 // A setup is a database that has passed the checks.
@@ -44,20 +43,21 @@ func (f *findings) err(database string) error {
 	if len(f.problems) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("database %q is not ready:\n  - %s", database, strings.Join(f.problems, "\n  - "))
+	lines := []error{fmt.Errorf("database %q is not ready", database)}
+	for _, problem := range f.problems {
+		lines = append(lines, errors.New("  - "+problem))
+	}
 	statements := f.repairs
 	if !f.needsPerson {
 		statements = append(statements, f.publishing...)
 	}
 	if len(statements) > 0 {
-		text += "\nSpex changes nothing in it. Have its owner run this, and start again:\n\n" + strings.Join(statements, "\n")
+		lines = append(lines, errors.New("have its owner run this, and start again (Spex itself changes nothing there)"))
 	}
-	return fatal{errors.New(strings.Map(func(r rune) rune {
-		if r != '\n' && unicode.IsControl(r) {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, text))}
+	for _, statement := range statements {
+		lines = append(lines, errors.New("  "+statement))
+	}
+	return fatal{errors.Join(lines...)} // the command line escapes all other line breaks
 }
 
 // check reads the catalog, and returns a fatal error unless the tables can be read without harm.

@@ -11,7 +11,7 @@ import (
 // repair runs the statements at the end of a message.
 func (f *fixture) repair(message string) {
 	f.Helper()
-	_, statements, ok := strings.Cut(message, "start again:\n\n")
+	_, statements, ok := strings.Cut(message, "changes nothing there)\n")
 	if !ok {
 		f.Fatalf("no statements in:\n%s", message)
 	}

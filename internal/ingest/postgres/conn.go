@@ -47,7 +47,11 @@ func (s *reader) connect(ctx context.Context, replication bool) (*pgconn.PgConn,
 		c.RuntimeParams["idle_session_timeout"] = "0" // it waits while a dry run reads the rows
 	}
 	conn, err := pgconn.ConnectConfig(ctx, c)
-	switch code := codeOf(err); {
+	code := codeOf(err)
+	if err != nil { // pgx gives each attempt a line
+		err = errors.New(strings.ReplaceAll(err.Error(), "\n\t", " "))
+	}
+	switch {
 	case code == codeUndefined || code == codeBadSetting:
 		// The server's message quotes the parameter, which may be the tail of a password.
 		return nil, fatal{fmt.Errorf("the server refuses a parameter of the connection string in %s, or is older than PostgreSQL 15: its log names the parameter", s.URLEnv)}

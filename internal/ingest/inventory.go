@@ -1,0 +1,74 @@
+package ingest
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/ingest/source"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+var _ source.Inventory = sink{}
+
+// Known implements source.Inventory.
+func (p sink) Known(ctx context.Context) (known bool, err error) {
+	err = p.visit(ctx, p.Mapping.Specs(), "", func(in *spexv1.Instance) (bool, error) {
+		known = slices.ContainsFunc(in.Positions, func(at *typesv1.Position) bool { return strings.HasPrefix(at.Source, p.Mapping.SourceOf("")) })
+		return !known, nil
+	})
+	return known, err
+}
+
+// Sweep implements source.Inventory.
+func (p sink) Sweep(ctx context.Context, gone source.Gone) (n int, err error) {
+	specs, where := p.Mapping.Swept(gone)
+	err = p.visit(ctx, specs, where, func(in *spexv1.Instance) (bool, error) {
+		step := p.Mapping.StepOfGone(in, gone)
+		if step == nil {
+			return true, nil
+		}
+		if err := p.wait(ctx, p.queue.hasRoom); err != nil {
+			return false, err
+		}
+		n++
+		p.countRecord(1, nil)
+		p.queue.add([]*spexv1.TransitionRequest{step}, &source.Record{Kind: source.Delete, Place: source.Place{Prefix: "vanished entity ", Number: int64(n)}})
+		return true, nil
+	})
+	if err != nil {
+		return n, err
+	}
+	return n, p.Flush(ctx)
+}
+
+// visit calls f with the instances of some specifications until it returns false. All steps so far are stored
+// before that. After an outage it begins again.
+func (p sink) visit(ctx context.Context, specs []string, where string, f func(*spexv1.Instance) (more bool, err error)) error {
+	for p.Look == nil && len(specs) > 0 {
+		if err := p.Flush(ctx); err != nil {
+			return err
+		}
+		var outage error
+		for in, err := range p.Cluster.List(ctx, client.ListFilter{Spec: specs[0], Where: where, PageSize: client.MaxPage}) {
+			if outage = err; err != nil {
+				break
+			}
+			p.noteWait(lanes, nil)
+			if more, err := f(in); !more {
+				return err
+			}
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if p.noteWait(lanes, outage); outage == nil {
+			specs = specs[1:]
+		} else if !sleep(ctx, retryEvery) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}

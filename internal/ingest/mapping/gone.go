@@ -1,0 +1,70 @@
+package mapping
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+
+	"github.com/spexio/spex/internal/ingest/source"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// readsChange finds the conditions that may hold for the change of a row, and not for the row itself.
+var readsChange = regexp.MustCompile(`\b(op|before|txId|ts_ms)\b`)
+
+// Swept returns the specifications whose instances may be among the gone entities, and a condition on them.
+func (m *Mapping) Swept(gone source.Gone) (specs []string, where string) {
+	if m.OnDelete.Skip {
+		return nil, ""
+	}
+	if m.OnDelete != (OnDelete{}) {
+		where = "!terminal" // the instances of earlier deletions are still there
+	}
+	return slices.DeleteFunc(m.Specs(), func(name string) bool { return gone.Gap && !m.resyncsAll(name) }), where
+}
+
+// resyncsAll reports whether the rows that exist reach all instances of a specification. Otherwise an
+// instance without a record may still have its row.
+func (m *Mapping) resyncsAll(spec string) bool {
+	all := true
+	for _, s := range m.Steps {
+		switch {
+		case s.Spec != spec:
+		case s.state != nil && s.when == nil:
+			return true
+		case s.state == nil || readsChange.MatchString(s.when.String()):
+			all = false
+		}
+	}
+	return all
+}
+
+// StepOfGone returns the step for an instance whose entity is gone, and nil for any other. An instance
+// that also hears from another stream is left to that.
+func (m *Mapping) StepOfGone(in *spexv1.Instance, gone source.Gone) *spexv1.TransitionRequest {
+	var end *typesv1.Position
+	for _, at := range in.Positions {
+		i := slices.IndexFunc(gone.Before, func(p source.Position) bool { return m.SourceOf(p.Stream) == at.Source })
+		if i < 0 {
+			return nil
+		}
+		end = &typesv1.Position{Source: at.Source, Major: gone.Before[i].Offset, Minor: gone.Before[i].Index << 8, Global: true}
+		if cmp.Or(cmp.Compare(at.Major, end.Major), cmp.Compare(at.Minor, end.Minor)) >= 0 {
+			return nil
+		}
+	}
+	if end == nil || in.State == m.OnDelete.State {
+		return nil
+	}
+	step := &spexv1.TransitionRequest{Spec: in.Spec, Id: in.Id, Position: end, SkipUnknown: true}
+	switch {
+	case gone.Gap && m.OnDelete.State != "":
+		step.Resync, step.ToState = true, m.OnDelete.State
+	case gone.Gap || m.OnDelete == OnDelete{}:
+		step.Forget = true
+	default:
+		step.Action, step.ToState = m.OnDelete.Action, m.OnDelete.State
+	}
+	return step
+}
