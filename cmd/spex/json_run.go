@@ -89,15 +89,33 @@ type logInfoJSON struct {
 	Activities   []logActivityJSON `json:"activities"`    // the most frequent first
 	VariantCount int               `json:"variant_count"` // how many different sequences of activities the cases have
 	Variants     []logVariantJSON  `json:"variants"`      // the ten most frequent
+	Lines        logLinesJSON      `json:"lines"`         // what became of each line
 	Notes        []string          `json:"notes"`         // what was guessed or skipped
+}
+
+// logLinesJSON accounts for the lines of a log: read is the sum of used and all that were passed over.
+type logLinesJSON struct {
+	Unit   string          `json:"unit"`        // what is counted: line (CSV), row (workbook), record (JSON) or event (XES)
+	Read   int             `json:"read"`        // how many were read
+	Used   int             `json:"used"`        // those that are events or beginnings of the selected cases
+	Passed []logPassedJSON `json:"passed_over"` // the others, by reason
+}
+
+// logPassedJSON counts the lines of a log that were passed over for one reason.
+type logPassedJSON struct {
+	Reason string `json:"reason"`     // header, empty, continuation, remark, no_case, no_activity, bad, misplaced, where, lifecycle or not_selected
+	Count  int    `json:"count"`      // how many
+	Line   int    `json:"first_line"` // the line of the first one; 0 if it is not known
 }
 
 // logColumnsJSON has the columns from which a log is read; empty if there is none.
 type logColumnsJSON struct {
-	Case      string `json:"case"`      // the column of cases
-	Activity  string `json:"activity"`  // the column of activities
-	Timestamp string `json:"timestamp"` // the column of times
-	State     string `json:"state"`     // the column of states
+	Case      string `json:"case"`       // the column of cases
+	Activity  string `json:"activity"`   // the column of activities
+	Timestamp string `json:"timestamp"`  // the column of times
+	State     string `json:"state"`      // the column of states
+	FromState string `json:"from_state"` // the column of the states before the events
+	Sequence  string `json:"sequence"`   // the column that gives the order
 }
 
 type logActivityJSON struct {

@@ -27,8 +27,8 @@ func newLogInfoCommand(a *cli.App) *cobra.Command {
 		Use:   "info LOG",
 		Short: "Show what an event log has, and how it is read",
 		Long: `Show what an event log has, and how it is read: cases, events and activities, the first
-and the last time, the columns, and the sequences of activities (variants) that most
-cases have in common.
+and the last time, the columns, what became of each line, and the sequences of activities
+(variants) that most cases have in common.
 
 'spex spec discover' and 'spex replay' read logs in the same way, with the same flags.
 ` + logfile.Help,
@@ -49,13 +49,15 @@ func showLog(a *cli.App, path string, f *logfile.Flags) error {
 		return err
 	}
 	defer log.Close()
+	stop := logfile.ShowProgress(a, log)
 	summary, err := eventlog.Summarize(log.Cases())
+	stop()
 	if err != nil {
 		logfile.PrintNotes(a, log)
 		return err
 	}
 	out := logToJSON(path, log, summary)
-	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawLog(w, p, &out) }); err != nil {
+	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawLog(w, p, &out, log.Counts()) }); err != nil {
 		return err
 	}
 	logfile.PrintNotes(a, log)
@@ -66,11 +68,11 @@ func logToJSON(path string, log *eventlog.Log, s *eventlog.Summary) logInfoJSON 
 	columns := log.Columns()
 	out := logInfoJSON{
 		File: path, Cases: s.Cases, Events: s.Events, First: jsonTime(s.First), Last: jsonTime(s.Last),
-		Columns:      logColumnsJSON{columns.Case, columns.Activity, columns.Timestamp, columns.State},
+		Columns:      logColumnsJSON{columns.Case, columns.Activity, columns.Timestamp, columns.State, columns.FromState, columns.Sequence},
 		OtherColumns: append([]string{}, log.OtherColumns()...),
 		TimeForm:     log.TimeForm(),
 		Activities:   []logActivityJSON{}, Variants: []logVariantJSON{}, VariantCount: s.VariantCount,
-		Notes: log.Notes(),
+		Lines: linesToJSON(log.Counts()), Notes: log.Notes(),
 	}
 	for _, c := range s.Activities {
 		out.Activities = append(out.Activities, logActivityJSON{c.Name, c.Events})
@@ -81,9 +83,18 @@ func logToJSON(path string, log *eventlog.Log, s *eventlog.Summary) logInfoJSON 
 	return out
 }
 
-func drawLog(w io.Writer, p cli.Painter, l *logInfoJSON) {
+func linesToJSON(c eventlog.Counts) logLinesJSON {
+	out := logLinesJSON{Unit: c.Unit, Read: c.Read, Used: c.Used, Passed: []logPassedJSON{}}
+	for _, p := range c.Passed {
+		out.Passed = append(out.Passed, logPassedJSON{string(p.Reason), p.Count, p.Line})
+	}
+	return out
+}
+
+func drawLog(w io.Writer, p cli.Painter, l *logInfoJSON, counts eventlog.Counts) {
 	t := cli.NewTable("LOG", l.File)
 	for _, row := range [][2]string{
+		{"read", counts.String()},
 		{"cases", fmt.Sprint(l.Cases)},
 		{"events", fmt.Sprint(l.Events)},
 		{"activities", fmt.Sprint(len(l.Activities))},
@@ -95,6 +106,8 @@ func drawLog(w io.Writer, p cli.Painter, l *logInfoJSON) {
 		{"time from", l.Columns.Timestamp},
 		{"times are", l.TimeForm},
 		{"state from", l.Columns.State},
+		{"old state from", l.Columns.FromState},
+		{"order from", l.Columns.Sequence},
 		{"other columns", strings.Join(l.OtherColumns, ", ")},
 	} {
 		if row[1] != "" {

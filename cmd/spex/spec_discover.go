@@ -54,7 +54,9 @@ func discoverSpec(a *cli.App, path, name, out string, f logfile.Flags) error {
 		return err
 	}
 	defer log.Close()
+	stop := logfile.ShowProgress(a, log)
 	s, err := eventlog.Discover(name, log.Cases())
+	stop()
 	logfile.PrintNotes(a, log)
 	if err != nil {
 		return err

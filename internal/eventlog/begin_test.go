@@ -7,7 +7,7 @@ import (
 
 // TestReadBeginAndMeta reads how cases begin, and the values that belong to whole cases.
 func TestReadBeginAndMeta(t *testing.T) {
-	withState := Columns{"c", "a", "t", "s"}
+	withState := Columns{Case: "c", Activity: "a", Timestamp: "t", State: "s"}
 	who := []Meta{{Column: "case:who"}, {Key: "where", Column: "city"}}
 	const rows = `c,a,t,s,case:who,city
 1,B,2024-01-03,b,,Ulm

@@ -3,6 +3,7 @@ package eventlog
 import (
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -88,6 +89,13 @@ func (l *Log) openBook(a *archive) error {
 	}
 	l.close = append(l.close, book)
 	all := book.GetSheetList()
+	if err := scanPart(findPart(a, "xl/workbook.xml"), func(*xmlScanner) error { return nil }); err != nil || len(all) == 0 {
+		return l.damaged(0, "the list of its sheets", cmp.Or(err, errors.New("it is empty")))
+	}
+	texts, err := l.countTexts(a)
+	if err != nil {
+		return err
+	}
 	sheets, err := l.chooseSheets(book, all)
 	if err != nil {
 		return err
@@ -96,13 +104,16 @@ func (l *Log) openBook(a *archive) error {
 	var first error
 	for _, sheet := range sheets {
 		l.notes = keep(notes)
-		src, err := l.openSheet(a, book, sheet)
+		src, err := l.openSheet(a, book, sheet, texts)
 		if err == nil {
 			l.src = src
 			if others := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == sheet }); len(others) > 0 && l.opts.Sheet == "" {
 				l.notes.say("reading the sheet %q; --sheet names another one: %s", sheet, quoted(others[:min(len(others), 10)]))
 			}
 			return nil
+		}
+		if errors.Is(err, errDamaged) {
+			return err // it may be the one with the log
 		}
 		if first == nil || errors.Is(first, ErrEmpty) {
 			first = err
@@ -143,9 +154,9 @@ func (l *Log) chooseSheets(book *excelize.File, all []string) ([]string, error) 
 	return nil, l.fail(0, nil, fmt.Sprintf("has no sheet %q", want), "there are "+quoted(all)+": give a name, or a number from 1")
 }
 
-// openSheet returns the source of one sheet.
-func (l *Log) openSheet(a *archive, book *excelize.File, sheet string) (*tableSource, error) {
-	merged, err := l.findMerged(a, sheet)
+// openSheet returns the source of one sheet. texts is the number of the shared texts.
+func (l *Log) openSheet(a *archive, book *excelize.File, sheet string, texts int) (*tableSource, error) {
+	scan, err := l.scanSheet(a, sheet, texts)
 	if err != nil {
 		return nil, err
 	}
@@ -154,47 +165,52 @@ func (l *Log) openSheet(a *archive, book *excelize.File, sheet string) (*tableSo
 		return nil, l.fail(0, err, fmt.Sprintf("the sheet %q cannot be read", sheet), "")
 	}
 	l.close = append(l.close, rows)
-	cols := defaultColumns(l.opts.Columns)
-	src, err := newTableSource(l, &sheetTable{log: l, name: sheet, rows: rows, merged: merged}, cols)
-	if err != nil {
-		return nil, err
-	}
-	src.times.isBook = true
-	if props, err := book.GetWorkbookProps(); err == nil && props.Date1904 != nil && *props.Date1904 {
-		src.times.since1904 = true
-	}
-	return src, nil
+	l.counts, l.progress = Counts{Unit: "row"}, &progress{total: int64(scan.lastValue)}
+	props, err := book.GetWorkbookProps()
+	since1904 := err == nil && props.Date1904 != nil && *props.Date1904
+	return newTableSource(l, &sheetTable{log: l, book: book, name: sheet, rows: rows, scan: scan, since1904: since1904})
 }
 
 // sheetTable reads a sheet of a workbook. Dates are day numbers there.
 type sheetTable struct {
 	log  *Log
+	book *excelize.File
 	name string
 	rows *excelize.Rows
+	scan *sheetScan
 	line int
-	// merged has the merged cells of the sheet.
-	merged *merged
+	// since1904 means that the numbers of days count from 1904.
+	since1904 bool
 }
 
-func (t *sheetTable) next() ([]string, int, error) {
-	for t.rows.Next() {
+func (t *sheetTable) next() (record, error) {
+	l := t.log
+	// Rows behind the last value may have styles, up to the end of the sheet.
+	for t.line < t.scan.lastValue {
+		if !t.rows.Next() {
+			return record{}, t.damaged(cmp.Or(t.rows.Error(), fmt.Errorf("its rows end before the row %d", t.scan.lastValue)))
+		}
 		t.line++
+		l.counts.Read = t.line
+		l.progress.done.Store(int64(t.line))
 		row, err := t.rows.Columns()
 		if err != nil {
-			return nil, 0, t.log.fail(t.line, err, fmt.Sprintf("the sheet %q cannot be read", t.name), "")
+			return record{}, t.damaged(err)
 		}
 		for i, cell := range row {
 			if len(cell) > maxToken {
-				return nil, 0, t.log.fail(t.line, nil, fmt.Sprintf("the cell in column %d has more than %d bytes", i+1, maxToken), "")
+				return record{}, l.fail(t.line, nil, fmt.Sprintf("the cell in column %d has more than %d bytes", i+1, maxToken), "")
 			}
 			row[i] = sheetNumber(cell)
 		}
-		if row = t.merged.fill(row, t.line); len(row) > 0 {
-			return row, t.line, nil
+		if row = t.scan.merged.fill(row, t.line); len(row) > 0 {
+			return record{cells: row, line: t.line}, nil
 		}
+		l.counts.pass(Empty, 1, t.line)
 	}
-	if err := t.rows.Error(); err != nil {
-		return nil, 0, t.log.fail(t.line, err, fmt.Sprintf("the sheet %q cannot be read", t.name), "")
-	}
-	return nil, 0, io.EOF
+	return record{}, io.EOF
+}
+
+func (t *sheetTable) damaged(cause error) error {
+	return t.log.damaged(t.line, fmt.Sprintf("the sheet %q", t.name), cause)
 }

@@ -25,12 +25,14 @@ const (
 type budget struct {
 	most, spent int64
 	isFile      bool
+	// size is that of the file.
+	size int64
 }
 
 func newBudget(r io.Reader) budget {
 	if f, ok := r.(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
-			return budget{most: pipeBudget + min(info.Size(), (fileBudget-pipeBudget)/perByte)*perByte, isFile: true}
+			return budget{most: pipeBudget + min(info.Size(), (fileBudget-pipeBudget)/perByte)*perByte, isFile: true, size: info.Size()}
 		}
 	}
 	return budget{most: pipeBudget}

@@ -4,12 +4,18 @@ import (
 	"hash/maphash"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // clean returns the value of a cell: without blanks around it, with usual blanks for line breaks, tabs and blanks that
 // do not break a line, and empty if it stands for a missing value.
 func clean(cell string) string {
-	cell = strings.TrimFunc(cell, isInvisible)
+	if cell == "" {
+		return ""
+	}
+	if first, last := cell[0], cell[len(cell)-1]; first <= ' ' || first >= utf8.RuneSelf || last <= ' ' || last >= utf8.RuneSelf {
+		cell = strings.TrimFunc(cell, isInvisible)
+	}
 	for i := range len(cell) {
 		if c := cell[i]; c < ' ' || c == "\u00a0"[0] {
 			cell = usualBlanks.Replace(cell)
@@ -40,12 +46,28 @@ var missing = words(`null (null) <null> [null] \n nan nat <na> #n/a #n/a! #ref! 
 	#nv #bezug! #wert! #zahl! #valeur! #nombre! #nom? #¡ref! #¡valor! #¿nombre? #¡num! #¡div/0! #n/d #rif! #valore! #nome?`)
 
 // missingTimes has what stands for a missing time, and may be a name in other columns.
-var missingTimes = words("none n/a n.a. n.a n/v nil tbd open offen - -- – — 0000-00-00 0000-00-00t00:00:00 ? unknown")
+var missingTimes = words("none n/a n.a. n.a n/v nil tbd open offen - -- – — ? unknown infinity -infinity <nil> undefined (empty)")
+
+// isDash reports whether a value is what log services show for a missing one. Unlike those of missing, it may be meant in
+// columns with text.
+func isDash(value string) bool {
+	switch value {
+	case "-", "--", "–", "—", "(empty)", "(blank)", "(none)", "(not set)", "<nil>":
+		return true
+	}
+	return false
+}
+
+// isNobody reports whether the value of a case stands for a missing one.
+func isNobody(value string) bool { return isDash(value) || value == "[]" || value == "{}" }
+
+// mayBeMissing has what some programs write for a missing value, and others for a name.
+var mayBeMissing = words("none n/a na nil undefined unknown")
 
 // cleanTime returns the value of a cell with a time.
 func cleanTime(cell string) string {
 	cell = clean(cell)
-	if date, clock, _ := strings.Cut(cell, " "); date == "0000-00-00" && strings.Trim(clock, "0:.") == "" {
+	if clock, isZero := strings.CutPrefix(cell, "0000-00-00"); isZero && strings.Trim(clock, " T0:.Z") == "" {
 		return ""
 	}
 	if len(cell) > 0 && !(cell[0] >= '1' && cell[0] <= '9') && len(cell) <= 20 && missingTimes[strings.ToLower(cell)] {
@@ -127,6 +149,9 @@ func (s *tableSource) activity(row []string) string {
 // timestamp returns the timestamp of a record.
 func (s *tableSource) timestamp(row []string) string {
 	text := cleanTime(raw(row, s.timeAt))
+	if (s.times.isBook || s.json != nil) && strings.Contains(text, "E+") {
+		text, _ = plainNumber(text) // a time may lose its last digits
+	}
 	if s.clockAt < 0 {
 		return text
 	}

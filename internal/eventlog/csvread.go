@@ -16,11 +16,18 @@ type csvReader struct {
 	in    *bufio.Reader
 	comma string
 	// trim removes the blanks in front of fields.
-	trim bool
+	trim   bool
+	quotes Quotes
+	// escapes means that a backslash takes the meaning from a delimiter, a quote or the end of a line.
+	escapes bool
+	// width is the greatest number of fields so far. stray means that the quotes of the last record were read as text.
+	width int
+	stray bool
 	// line is the number of lines that were read, and start the line at which the last record begins.
 	line, start int
 
 	long   []byte // a line that is longer than the buffer of in
+	kept   []byte // a line that stays while the next one is looked at
 	record []byte // the fields of a record with quotes, one after another
 	ends   []int  // where each of them ends
 	fields []string
@@ -49,12 +56,29 @@ func (c *csvReader) read() ([]string, error) {
 			return nil, errEmptyLines
 		case len(line) == 0:
 			continue
-		case bytes.IndexByte(line, '"') < 0:
-			c.split(string(line))
-			return c.fields, nil
 		}
-		return c.quoted(line)
+		if err := c.parse(line); err != nil {
+			return nil, err
+		}
+		c.width = max(c.width, len(c.fields))
+		return c.fields, nil
 	}
+}
+
+// parse sets the fields of the record that begins with a line.
+func (c *csvReader) parse(line []byte) error {
+	quoted := c.quotes != QuotesNone && bytes.IndexByte(line, '"') >= 0
+	if c.stray = false; quoted && c.comma == "\t" {
+		c.kept = append(c.kept[:0], line...)
+		line = c.kept
+		c.stray = c.hasStrayQuotes(line)
+		quoted = !c.stray
+	}
+	if quoted || c.escapes && bytes.IndexByte(line, '\\') >= 0 {
+		return c.assemble(line, quoted)
+	}
+	c.split(string(line))
+	return nil
 }
 
 // readLine returns the next line without its end.
@@ -91,8 +115,8 @@ func (c *csvReader) split(line string) {
 	}
 }
 
-// quoted reads a record whose first line has quotes.
-func (c *csvReader) quoted(line []byte) ([]string, error) {
+// assemble reads a record whose first line has quotes or escapes. Without quoted, its quotes are text.
+func (c *csvReader) assemble(line []byte, quoted bool) (err error) {
 	c.record, c.ends = c.record[:0], c.ends[:0]
 	comma := []byte(c.comma)
 	for more := true; more; {
@@ -100,25 +124,24 @@ func (c *csvReader) quoted(line []byte) ([]string, error) {
 			line = bytes.TrimLeftFunc(line, unicode.IsSpace)
 		}
 		inner := bytes.TrimLeft(line, " ")
-		if len(inner) == 0 || inner[0] != '"' {
-			var field []byte
-			field, line, more = bytes.Cut(line, comma)
-			c.record = append(c.record, field...)
-		} else {
-			rest, err := c.quotedField(inner[1:])
-			if err != nil {
-				return nil, err
+		if !quoted || len(inner) == 0 || inner[0] != '"' {
+			if line, more, err = c.upTo(line, comma); err != nil {
+				return err
 			}
-			if line = rest; !bytes.HasPrefix(line, comma) {
+		} else {
+			if line, err = c.quotedField(inner[1:]); err != nil {
+				return err
+			}
+			if !bytes.HasPrefix(line, comma) {
 				line = bytes.TrimLeft(line, " ")
 			}
-			if more = bytes.HasPrefix(line, comma); more {
-				line = line[len(comma):]
-			} else if len(bytes.TrimSpace(line)) > 0 {
-				return nil, errQuoteText
+			if line, more = bytes.CutPrefix(line, comma); !more && len(bytes.TrimSpace(line)) > 0 {
+				return errQuoteText
 			}
 		}
-		c.ends = append(c.ends, len(c.record))
+		if c.ends = append(c.ends, len(c.record)); len(c.record)+len(c.ends) > 2*maxToken {
+			return errTokenTooLong
+		}
 	}
 	text, from := string(c.record), 0
 	c.fields = c.fields[:0]
@@ -126,30 +149,60 @@ func (c *csvReader) quoted(line []byte) ([]string, error) {
 		c.fields = append(c.fields, text[from:end])
 		from = end
 	}
-	return c.fields, nil
+	return nil
+}
+
+// upTo adds the text before the first end that is not escaped to the record, and returns what follows that end. If the line has
+// none, it adds all of it.
+func (c *csvReader) upTo(line, end []byte) (rest []byte, found bool, err error) {
+	if !c.escapes {
+		text, rest, found := bytes.Cut(line, end)
+		c.record = append(c.record, text...)
+		return rest, found, nil
+	}
+	for len(line) > 0 {
+		switch {
+		case bytes.HasPrefix(line, end):
+			return line[len(end):], true, nil
+		case line[0] != '\\':
+			c.record, line = append(c.record, line[0]), line[1:]
+		case len(line) > 1:
+			c.record, line = append(c.record, unescaped(line[1])...), line[2:]
+		default:
+			if line, err = c.nextLine(); err != nil && !errors.Is(err, io.EOF) {
+				return nil, false, err
+			}
+		}
+	}
+	return nil, false, nil
+}
+
+// nextLine goes on with a field in the next line.
+func (c *csvReader) nextLine() ([]byte, error) {
+	if c.record = append(c.record, '\n'); len(c.record) > maxToken {
+		return nil, errTokenTooLong
+	}
+	return c.readLine()
 }
 
 // quotedField reads a field after its first quote. It returns what follows the last one.
 func (c *csvReader) quotedField(line []byte) (rest []byte, err error) {
 	for {
-		i := bytes.IndexByte(line, '"')
-		if i < 0 {
-			c.record = append(append(c.record, line...), '\n')
-			if len(c.record) > maxToken {
-				return nil, errTokenTooLong
-			}
-			if line, err = c.readLine(); errors.Is(err, io.EOF) {
+		var closed bool
+		if line, closed, err = c.upTo(line, []byte(`"`)); err != nil {
+			return nil, err
+		}
+		switch {
+		case !closed:
+			if line, err = c.nextLine(); errors.Is(err, io.EOF) {
 				return nil, errQuoteOpen
 			} else if err != nil {
 				return nil, err
 			}
-			continue
-		}
-		c.record = append(c.record, line[:i]...)
-		if line = line[i+1:]; len(line) == 0 || line[0] != '"' {
+		case len(line) == 0 || line[0] != '"':
 			return line, nil
+		default:
+			c.record, line = append(c.record, '"'), line[1:]
 		}
-		c.record = append(c.record, '"')
-		line = line[1:]
 	}
 }

@@ -10,12 +10,12 @@ import (
 )
 
 // Discover derives a specification from the directly-follows relation of cases. A case
-// begins in the initial state, and every event is a transition from the state before to the
+// begins in the initial state, and every event is a transition from the state before (Event.From, if the log has it) to the
 // state after it. Transitions are in the order of their first appearance, so that the same
 // log always gives the same specification.
 //
 // The initial state is the state in which the cases begin, if the log names it. If the log
-// names none, the initial state is called start, or start_1, start_2 and so on if the log
+// names none, but every first event has an old state, it is the most frequent of these. Otherwise it is called start, or start_1, start_2 and so on if the log
 // has a state of that name. It is an error if the log names several initial states, if the
 // cases have no events, or if they have more than spec.MaxTransitions distinct transitions.
 func Discover(name string, cases iter.Seq2[Case, error]) (*spec.Specification, error) {
@@ -25,6 +25,7 @@ func Discover(name string, cases iter.Seq2[Case, error]) (*spec.Specification, e
 	s := &spec.Specification{Name: name}
 	seen := make(map[spec.Transition]bool)
 	states := make(map[string]bool)
+	firsts, usualFirst := make(map[string]int), "" // the old states of the first events
 	for c, err := range cases {
 		if err != nil {
 			return nil, fmt.Errorf("discover: %w", err)
@@ -39,9 +40,15 @@ func Discover(name string, cases iter.Seq2[Case, error]) (*spec.Specification, e
 			}
 			s.InitialState = from
 		}
+		if len(c.Events) > 0 {
+			first := c.Events[0].From
+			if firsts[first]++; firsts[first] > firsts[usualFirst] {
+				usualFirst = first
+			}
+		}
 		for _, e := range c.Events {
-			states[e.State] = true
-			t := spec.Transition{From: from, Action: e.Activity, To: e.State}
+			states[e.State], states[e.From] = true, true
+			t := spec.Transition{From: cmp.Or(e.From, from), Action: e.Activity, To: e.State}
 			from = e.State
 			if seen[t] {
 				continue
@@ -57,7 +64,9 @@ func Discover(name string, cases iter.Seq2[Case, error]) (*spec.Specification, e
 	if len(s.Transitions) == 0 {
 		return nil, fmt.Errorf("discover: %w among the selected cases", ErrEmpty)
 	}
-	if s.InitialState == "" {
+	if s.InitialState == "" && firsts[""] == 0 {
+		s.InitialState = usualFirst
+	} else if s.InitialState == "" {
 		s.InitialState = freeState("start", states)
 	}
 	clear(seen)

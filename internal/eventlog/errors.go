@@ -41,14 +41,14 @@ func (e *Error) Error() string {
 // Unwrap returns the cause, for example a *spec.FieldError.
 func (e *Error) Unwrap() error { return e.cause }
 
-// MissingColumnError reports that a CSV file lacks a column, or that a trace or event of an
+// MissingColumnError reports that a table lacks a column, or that a trace or event of an
 // XES file lacks an attribute.
 type MissingColumnError struct {
 	// File is the name of the log.
 	File string
 	// Line is the line of the header or the element.
 	Line int
-	// Role is what the column is for: case, activity, timestamp, state, where, meta or data.
+	// Role is what the column is for: case, activity, timestamp, state, from-state, sequence, where, meta or data.
 	Role string
 	// Column is the missing name.
 	Column string
@@ -64,13 +64,16 @@ type MissingColumnError struct {
 func (e *MissingColumnError) Error() string {
 	have := "there are none"
 	if len(e.Have) > 0 {
-		have = "there are " + quoted(e.Have)
+		const most = 50
+		if have = "there are " + quoted(e.Have[:min(len(e.Have), most)]); len(e.Have) > most {
+			have += fmt.Sprintf(" and %d more", len(e.Have)-most)
+		}
 	}
 	if len(e.Maybe) > 0 && len(e.Maybe) < len(e.Have) {
 		have += ", and it may be " + quoted(e.Maybe)
 	}
 	use := "the " + e.Role
-	if e.Role == "where" || e.Role == "meta" || e.Role == "data" {
+	if e.Role == "from-state" || e.Role == "where" || e.Role == "meta" || e.Role == "data" {
 		use = "--" + e.Role
 	}
 	text := fmt.Sprintf("%sno column %q for %s; %s: name the right one with --%s", place(e.File, e.Line), e.Column, use, have, e.Role)

@@ -1,10 +1,10 @@
-// Package eventlog reads event logs in the formats of process mining tools: CSV or a
-// workbook (.xlsx) with one row per event, and XES with one trace per case, plain or packed. It returns
+// Package eventlog reads event logs as process mining tools, databases and log services export them: a table with one row
+// per event (CSV, a workbook, JSON Lines or a JSON array), or XES with one trace per case, plain or packed. It returns
 // whole cases, and derives a specification from them.
 //
 // Cases are in the order of their first appearance in the file. In a table, the events of a case
-// are in the order of their time, and events of the same time in the order of the file. In XES, they
-// are in the order of the file.
+// are in the order of Columns.Sequence, then in that of their time, and then in that of the file. In XES, they
+// are in the order of the file. Log.Counts accounts for every line.
 //
 // XES is streamed: a log of up to 100,000 events is read whole before the first case is returned, and
 // a larger one in parts of that size. In a table, the rows of a case may be anywhere, so the whole
@@ -35,9 +35,14 @@ type Event struct {
 	Activity string
 	// State is the state of the case after the event: the activity, unless Columns.State is given.
 	State string
+	// From is the state before the event, if the log names it in Columns.FromState; else it is empty.
+	From string
 	// Time is in UTC. It is zero if the log has no time for the event.
 	Time time.Time
-	// Line is the line of the file at which the event begins, from 1.
+	// Tied means that the order to the event before is not certain: both have the same time in a table, and
+	// Columns.Sequence does not tell them apart.
+	Tied bool
+	// Line is the line of the file at which the event begins, or the row of a sheet, from 1.
 	Line int
 	// Data has the values that the event has for Options.Data and for the fields of Log.Declare.
 	Data rules.Data
@@ -72,11 +77,12 @@ type Begin struct {
 // Format is the file format of a log.
 type Format string
 
-// The formats. Either may be packed, which New always detects.
+// The formats. Each may be packed, which New always detects.
 const (
 	Auto Format = ""
 	CSV  Format = "csv"
 	XES  Format = "xes"
+	JSON Format = "json" // JSON Lines, or an array of objects
 )
 
 // Default names of the columns. Tools for XES use these names when they write CSV.
@@ -86,12 +92,20 @@ const (
 	DefaultTimestamp = "time:timestamp"
 )
 
-// Columns names the columns of a CSV file, or the keys of the attributes of an XES file. In
+// NoColumn, as Columns.Timestamp or Columns.FromState, means that a table is read without one, unless a column has this name.
+const NoColumn = "none"
+
+// Columns names the columns of a table, or the keys of the attributes of an XES file. In
 // XES, Case is an attribute of the trace, and a prefix "case:" is ignored; the other columns
 // are attributes of the event. Empty names mean the defaults; an empty State means the
 // activity.
 type Columns struct {
 	Case, Activity, Timestamp, State string
+	// FromState has the state before the event. In a table, empty means the column that makes a usual pair with that of
+	// the state, such as from_status with to_status.
+	FromState string
+	// Sequence puts the events of a case of a table in order, whatever their times: it has whole numbers, or texts of one length.
+	Sequence string
 }
 
 // Meta names a column of a CSV file, or an attribute of the traces of an XES file,
@@ -116,7 +130,15 @@ type Options struct {
 	// Delimiter separates the fields of a CSV file. 0 detects it among comma, semicolon,
 	// tab and vertical bar.
 	Delimiter rune
-	Columns   Columns
+	// Quotes says what double quotes mean in a CSV file.
+	Quotes Quotes
+	// Escapes means that a backslash in a CSV file escapes the character after it, as in the exports of PostgreSQL and MySQL.
+	Escapes bool
+	// SkipBadLines passes over records of CSV with a wrong number of fields, and records of JSON that cannot be read.
+	SkipBadLines bool
+	Columns      Columns
+	// MoreCase names columns whose values belong to the identifier of the case too, after a plus sign.
+	MoreCase []string
 	// Sheet is the name or the number of the sheet, from 1, if the log is a workbook. Empty means the first
 	// one that has the columns; hidden sheets come last.
 	Sheet string
@@ -152,7 +174,7 @@ type Options struct {
 
 // Limits for reading, so that a damaged file cannot use all memory.
 const (
-	// maxToken bounds one CSV record and one XML token, in bytes.
+	// maxToken bounds one record of CSV or JSON and one XML token, in bytes.
 	maxToken = 1 << 20
 	// maxDepth bounds the nesting of XML elements.
 	maxDepth = 64
@@ -164,13 +186,17 @@ const (
 
 // Log is an open log. It is not safe for concurrent use.
 type Log struct {
-	name   string
-	opts   Options
-	close  []io.Closer
-	text   *textin.Reader
-	src    source
-	notes  notes
-	budget budget
+	name     string
+	opts     Options
+	close    []io.Closer
+	text     *textin.Reader
+	src      source
+	notes    notes
+	counts   Counts
+	budget   budget
+	progress *progress
+	// cutShort means that the reading ended at the last case that is selected.
+	cutShort bool
 	// period is nil unless the cases are selected by time.
 	period *period
 	used   bool
@@ -185,6 +211,7 @@ type Log struct {
 type source interface {
 	run(yield func(Case) bool) error
 	columns() Columns
+	readStates(column string) error
 	// wantData and wantMeta add a column to the options, unless it is known to be missing. wantMeta then returns false.
 	wantData(Meta)
 	wantMeta(Meta) bool
@@ -205,8 +232,13 @@ func (l *Log) sawTime(t time.Time) {
 	}
 }
 
-// Columns returns the columns that are read, with the defaults filled in.
-func (l *Log) Columns() Columns { return l.src.columns() }
+// Columns returns the columns that are read, with the defaults filled in. Several columns of the case are joined by a
+// plus sign.
+func (l *Log) Columns() Columns {
+	c := l.src.columns()
+	c.Case = strings.Join(append([]string{c.Case}, l.opts.MoreCase...), "+")
+	return c
+}
 
 // Cases yields the cases. The sequence can be read only once. An error ends it, and is an
 // *Error or a *MissingColumnError. A log without any case is an error (ErrEmpty).
@@ -219,6 +251,7 @@ func (l *Log) Cases() iter.Seq2[Case, error] {
 		l.used = true
 		stopped := false
 		next := func(c Case) bool {
+			l.counts.Used += c.size()
 			stopped = !yield(c, nil)
 			return !stopped
 		}
@@ -226,6 +259,9 @@ func (l *Log) Cases() iter.Seq2[Case, error] {
 			next = l.period.filter(l, next)
 		}
 		err := l.src.run(next)
+		if l.cutShort {
+			l.counts.pass(NotSelected, l.counts.open(), 0)
+		}
 		l.noteEncoding()
 		if err != nil && !stopped {
 			yield(Case{}, err)
@@ -256,10 +292,12 @@ func (o *Options) past(n int) bool {
 	return o.MaxCases > 0 && n-o.SkipCases >= o.MaxCases
 }
 
+const hintNoCase = "every event needs the identifier of its case: if only the first row of each case has it, fill it in below"
+
 // caseID checks the identifier of a case and puts the prefix before it.
 func (l *Log) caseID(line int, column, id string) (string, error) {
 	if id == "" {
-		return "", l.fail(line, nil, fmt.Sprintf("%s is empty", column), "every event needs the identifier of its case: if only the first row of each case has it, fill it in below")
+		return "", l.fail(line, nil, fmt.Sprintf("%s is empty", column), hintNoCase)
 	}
 	full := l.opts.Prefix + id
 	if err := spec.CheckIdentifier(column, full); err != nil {

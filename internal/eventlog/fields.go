@@ -36,14 +36,24 @@ func (l *Log) Declare(fields []Field) {
 	}
 }
 
+// optional returns the position of a column that the table need not have, or -1. Any record of JSON may be the first one with
+// it, but the prefix "case:" is not expected there.
+func (s *tableSource) optional(name string) int {
+	at := column(s.header, name)
+	if at < 0 && s.json != nil && !strings.HasPrefix(name, "case:") {
+		return s.expect("", name)
+	}
+	return at
+}
+
 func (s *tableSource) wantData(m Meta) {
-	if at := column(s.header, m.Column); at >= 0 {
+	if at := s.optional(m.Column); at >= 0 {
 		s.dataAt, s.log.opts.Data = append(s.dataAt, at), append(s.log.opts.Data, m)
 	}
 }
 
 func (s *tableSource) wantMeta(m Meta) bool {
-	at := column(s.header, m.Column)
+	at := s.optional(m.Column)
 	if at >= 0 {
 		s.metaAt, s.log.opts.Meta = append(s.metaAt, at), append(s.log.opts.Meta, m)
 	}
@@ -79,10 +89,7 @@ func (s *tableSource) keepData(row []string, line int) error {
 	if err != nil {
 		return err
 	}
-	for s.data.n < s.events.n { // the events of cases that are not selected
-		s.data.add("")
-	}
-	s.data.add(data)
+	s.data.set(s.events.n, data)
 	return s.log.spend(dataBytes, line)
 }
 

@@ -34,7 +34,7 @@ func TestFields(t *testing.T) {
 		{"log.xes", `<log><trace><string key="concept:name" value="c"/><int key="credit" value="9"/><string key="shop" value="s"/>
 			<event><string key="concept:name" value="a"/><float key="amount" value="0.10"/><date key="time:timestamp" value="2026-03-05T00:00:00Z"/></event></trace>
 			<event><string key="case:concept:name" value="c"/><string key="concept:name" value="b"/><date key="due" value="2026-03-02T01:00:00+01:00"/></event></log>`,
-			Options{Where: []Match{{"case:shop", "s"}}}, "map[credit:9] map[amount:0.10] map[due:2026-03-02T00:00:00Z] until 03-05"},
+			Options{Where: []Match{{Column: "case:shop", Value: "s"}}}, "map[credit:9] map[amount:0.10] map[due:2026-03-02T00:00:00Z] until 03-05"},
 	} {
 		if got := readFields(tc.name, tc.text, tc.opts); !strings.Contains(got, tc.want) {
 			t.Errorf("%s: %s, want %s", tc.name, got, tc.want)

@@ -5,8 +5,12 @@ import (
 	"time"
 )
 
-// Match selects the rows of a table, or the events of XES, in which a column has a value.
-type Match struct{ Column, Value string }
+// Match selects the rows of a table, or the events of XES, in which a column has a value, or with Not any other value.
+// An empty Value fits a missing one.
+type Match struct {
+	Column, Value string
+	Not           bool
+}
 
 // period selects cases by the time at which they begin.
 type period struct {
@@ -40,16 +44,15 @@ func (p *period) filter(l *Log, yield func(Case) bool) func(Case) bool {
 		at := c.begins()
 		if at.IsZero() && !always {
 			l.notes.count("1 case without a time was passed over", "%d cases without a time were passed over", 0)
-			return true
+		} else if always || !at.Before(p.from) && (p.to.IsZero() || at.Before(p.to)) {
+			if n++; n > p.skip {
+				more := yield(c)
+				l.cutShort = more && n == p.skip+p.max
+				return more && !l.cutShort
+			}
 		}
-		if !always && at.Before(p.from) || !p.to.IsZero() && !at.Before(p.to) {
-			return true
-		}
-		n++
-		if n <= p.skip {
-			return true
-		}
-		return yield(c) && (p.max == 0 || n < p.skip+p.max)
+		l.counts.pass(NotSelected, c.size(), 0)
+		return true
 	}
 }
 
@@ -69,7 +72,7 @@ func (c *Case) begins() (at time.Time) {
 // ParseTime reads a time in any of the certain forms of a log. zone is the zone of a text that names none;
 // nil is UTC.
 func ParseTime(text string, zone *time.Location) (time.Time, error) {
-	m, can, trouble := scanTime(text)
+	m, can, trouble := scanTimeIn(text, zone)
 	if !isCertain(m, can) {
 		if trouble == "" {
 			trouble = "write for example 2026-03-02 or 2026-03-02T09:05+01:00"

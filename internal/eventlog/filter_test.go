@@ -21,8 +21,8 @@ func TestSelection(t *testing.T) {
 		{"from and to", threeCases, "l.csv", Options{From: day(2), To: day(3)}, "2: A@3\n"},
 		{"the numbers count what is left", threeCases, "l.csv", Options{From: day(2), SkipCases: 1, MaxCases: 1}, "3: A@5\n"},
 		{"the first of what is left", threeCases, "l.csv", Options{From: day(2), MaxCases: 1}, "2: A@3\n"},
-		{"a column", threeCases, "l.csv", Options{Where: []Match{{"region", "north"}}}, "1: A@2\n3: A@5\n"},
-		{"two columns", threeCases, "l.csv", Options{Where: []Match{{"region", "south"}, {"activity", "B"}}}, "1: B@4\n"},
+		{"a column", threeCases, "l.csv", Options{Where: []Match{{Column: "region", Value: "north"}}}, "1: A@2\n3: A@5\n"},
+		{"two columns", threeCases, "l.csv", Options{Where: []Match{{Column: "region", Value: "south"}, {Column: "activity", Value: "B"}}}, "1: B@4\n"},
 		{"XES", xes(trace("1", "A 01") + trace("2", "A 05") + trace("3")), "l.xes", Options{From: time.Date(2024, 1, 3, 0, 0, 0, 0, time.UTC)}, "2: A@4\n"},
 		{"XES, the last event first", xes(trace("1", "B 05", "A 01") + trace("2", "A 05")), "l.xes", Options{From: time.Date(2024, 1, 3, 0, 0, 0, 0, time.UTC)}, "2: A@4\n"},
 	} {
@@ -31,7 +31,7 @@ func TestSelection(t *testing.T) {
 			t.Errorf("%s: got %v, %q, want %q", tc.name, err, got, tc.want)
 		}
 	}
-	for want, where := range map[string]Match{"no event that fits": {"region", "west"}, `no column "city"`: {"city", "x"}} {
+	for want, where := range map[string]Match{"no event that fits": {Column: "region", Value: "west"}, `no column "city"`: {Column: "city", Value: "x"}} {
 		if _, err := read(threeCases, "l.csv", Options{Where: []Match{where}}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
@@ -79,12 +79,12 @@ func TestWhereOfXES(t *testing.T) {
 		opts Options
 		want string
 	}{
-		{Options{Where: []Match{{"region", "north"}}}, "1: A\n3: C\n"},
-		{Options{Where: []Match{{"case:shop", "b"}}}, "2: A\n3: C\n"},
-		{Options{Where: []Match{{"case:shop", "b"}, {"region", "north"}}}, "3: C\n"},
-		{Options{Where: []Match{{"region", "north"}}, SkipCases: 1, MaxCases: 1}, "3: C\n"},
-		{Options{Where: []Match{{"case:shop", "c"}}}, "4: D\n"},
-		{Options{Where: []Match{{"region", "west"}}}, ""},
+		{Options{Where: []Match{{Column: "region", Value: "north"}}}, "1: A\n3: C\n"},
+		{Options{Where: []Match{{Column: "case:shop", Value: "b"}}}, "2: A\n3: C\n"},
+		{Options{Where: []Match{{Column: "case:shop", Value: "b"}, {Column: "region", Value: "north"}}}, "3: C\n"},
+		{Options{Where: []Match{{Column: "region", Value: "north"}}, SkipCases: 1, MaxCases: 1}, "3: C\n"},
+		{Options{Where: []Match{{Column: "case:shop", Value: "c"}}}, "4: D\n"},
+		{Options{Where: []Match{{Column: "region", Value: "west"}}}, ""},
 	} {
 		got, err := read(text, "l.xes", tc.opts)
 		if withoutLines(got) != tc.want || (err != nil) != (tc.want == "") {

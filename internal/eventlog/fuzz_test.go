@@ -73,7 +73,7 @@ func FuzzCSV(f *testing.F) {
 	f.Add([]byte(" \nc,a,t\n1,A"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		checkLog(t, data, "log.csv", Options{Format: CSV, Columns: short})
-		checkLog(t, data, "log.csv", Options{Format: CSV, Columns: Columns{"c", "a", "t", "c"}, Meta: []Meta{{Column: "a"}}, SkipCases: 1, MaxCases: 1})
+		checkLog(t, data, "log.csv", Options{Format: CSV, Columns: Columns{Case: "c", Activity: "a", Timestamp: "t", State: "c"}, Meta: []Meta{{Column: "a"}}, SkipCases: 1, MaxCases: 1})
 	})
 }
 
@@ -112,7 +112,7 @@ func FuzzTimestamp(f *testing.F) {
 			if err != nil {
 				t.Fatalf("%q: %v", text, err)
 			}
-			if again, readAs, err := given.read(text); err != nil || !again.at(readAs, nil).Equal(at) {
+			if again, readAs, err := given.read(text, nil); err != nil || !again.at(readAs, nil).Equal(at) {
 				t.Fatalf("%q is %v, but %v (%v) with %s", text, at, again.at(readAs, nil), err, given)
 			}
 		}
@@ -130,7 +130,7 @@ func FuzzTimeFormat(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if m, can, err := given.read(text); err == nil && (m.missing() || can == 0) {
+		if m, can, err := given.read(text, nil); err == nil && (m.missing() || can == 0) {
 			t.Fatalf("%q in %q: %v", format, text, m)
 		}
 	})

@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"unicode"
@@ -43,10 +44,15 @@ func compounds(nouns, ends string) (names []string) {
 // identifiers are the usual ends of names of columns with identifiers.
 var identifiers = strings.Fields("id no nr number nummer num key ref")
 
+func soundsLikeIdentifier(name string) bool {
+	name = plain(name)
+	return slices.ContainsFunc(identifiers, func(end string) bool { return strings.HasSuffix(name, end) })
+}
+
 // mayBeCase returns the columns whose names sound like identifiers, for a message.
 func mayBeCase(header []string, taken []int) (names []string) {
 	for i, name := range header {
-		if !slices.Contains(taken, i) && slices.ContainsFunc(identifiers, func(end string) bool { return strings.HasSuffix(plain(name), end) }) {
+		if !slices.Contains(taken, i) && soundsLikeIdentifier(name) {
 			names = append(names, name)
 		}
 	}
@@ -67,7 +73,13 @@ func repeats(rows [][]string, at int) bool {
 }
 
 // advice says what may be wrong with a table that lacks a column, or nothing.
-func (s *tableSource) advice(role string, rows [][]string) string {
+func (s *tableSource) advice(role string) string {
+	if s.json != nil {
+		if s.json.wrapped == "" {
+			return ""
+		}
+		return fmt.Sprintf("if the events are the list %q, jq takes them out: jq -c '.%s[]'", s.json.wrapped, s.json.wrapped)
+	}
 	if len(s.header) == 1 {
 		return "if the line has several columns, name the character between them with --delimiter"
 	}
@@ -76,7 +88,7 @@ func (s *tableSource) advice(role string, rows [][]string) string {
 			return "this line has a time, so the names of the columns may be missing: add a line with them above the first event"
 		}
 	}
-	if times, _ := findTimes(s.header, rows, nil); role == "activity" && len(times) > 1 {
+	if times, _ := s.findTimes(s.sampleEvents(), nil); role == "activity" && len(times) > 1 {
 		return "if each line is a whole case, with a column for each activity, write a line for each event instead"
 	}
 	return ""
@@ -92,6 +104,20 @@ func plain(name string) string {
 	}, name)
 }
 
+// nameWords returns the words of a name in lower case: those of eventTs and of EVENT_TS are event and ts.
+func nameWords(name string) []string {
+	var b strings.Builder
+	before := ' '
+	for _, r := range name {
+		if unicode.IsUpper(r) && unicode.IsLower(before) {
+			b.WriteByte(' ')
+		}
+		b.WriteRune(unicode.ToLower(r))
+		before = r
+	}
+	return strings.FieldsFunc(b.String(), func(r rune) bool { return !unicode.IsLetter(r) })
+}
+
 // isUsual reports whether a cell has the usual name of a column.
 func isUsual(cell string) bool {
 	if len(cell) > 40 {
@@ -102,15 +128,20 @@ func isUsual(cell string) bool {
 }
 
 // guess finds the column for a role by its usual names. It returns the only column whose name is in the
-// first group that has any. If there are several, it returns -1 and these.
-func guess(header []string, groups [][]string, taken []int) (at int, candidates []string) {
+// first group that has any. If there are several, it returns -1 and these. In JSON, the end of a path counts too, such as
+// order_id in data.order_id; the shortest path wins.
+func (s *tableSource) guess(groups [][]string, taken []int) (at int, candidates []string) {
 	for _, group := range groups {
-		at = -1
-		for i, name := range header {
-			if !slices.Contains(taken, i) && slices.Contains(group, plain(name)) && !slices.Contains(candidates, name) {
-				at = i
-				candidates = append(candidates, name)
+		least := math.MaxInt
+		for i, name := range s.header {
+			depth := s.depthIn(group, name)
+			if depth < 0 || depth > least || slices.Contains(taken, i) || slices.Contains(candidates, name) {
+				continue
 			}
+			if depth < least {
+				least, candidates = depth, nil
+			}
+			at, candidates = i, append(candidates, name)
 		}
 		if len(candidates) > 0 {
 			break
@@ -122,61 +153,124 @@ func guess(header []string, groups [][]string, taken []int) (at int, candidates 
 	return at, nil
 }
 
+// depthIn returns how many keys of a path stand before one of the usual names, or -1 if it ends in none.
+func (s *tableSource) depthIn(usual []string, path string) int {
+	for depth, more := 0, true; more; depth++ {
+		if slices.Contains(usual, plain(path)) {
+			return depth
+		}
+		_, path, more = strings.Cut(path, ".")
+		more = more && s.json != nil
+	}
+	return -1
+}
+
+// guesser fills in the columns that the caller did not name.
+type guesser struct {
+	*tableSource
+	given Columns
+	rows  [][]string
+	// taken are the columns that have a role, and found the parts of the note.
+	taken []int
+	found []string
+}
+
 // guessColumns fills in the columns that the caller did not name, if the header does not have the default
-// ones. It leaves a default name where the guess is not certain, and returns the columns that it may be.
-func (s *tableSource) guessColumns(rows [][]string) (maybe map[string][]string) {
-	given := s.log.opts.Columns
-	var taken []int
-	for _, name := range []string{given.Case, given.Activity, given.Timestamp, given.State} {
+// ones. It leaves a default name where the guess is not certain, and sets the columns that it may be.
+func (s *tableSource) guessColumns(rows [][]string) {
+	o := &s.log.opts
+	g := guesser{tableSource: s, given: o.Columns, rows: rows}
+	c := g.given
+	for _, name := range slices.Concat([]string{c.Case, c.Activity, c.Timestamp, c.State, c.FromState, c.Sequence}, o.MoreCase) {
 		if at := column(s.header, name); name != "" && at >= 0 {
-			taken = append(taken, at)
+			g.taken = append(g.taken, at)
 		}
 	}
-	maybe = make(map[string][]string)
-	var found []string
-	take := func(role, what string, name *string, at int) {
-		*name = s.header[at]
-		taken = append(taken, at)
-		found = append(found, fmt.Sprintf("the %s from %q", what, *name))
+	s.maybe = make(map[string][]string)
+	if c.Case == "" && column(s.header, DefaultCase) < 0 {
+		g.guessCase()
 	}
-	if given.Case == "" && column(s.header, DefaultCase) < 0 {
-		if at, candidates := guess(s.header, usual.cases, taken); at >= 0 {
-			take("case", "case", &s.cols.Case, at)
-		} else if maybe["case"] = candidates; len(candidates) == 0 {
-			// The number of a row never repeats, and that of a case does.
-			if maybe["case"] = mayBeCase(s.header, taken); len(maybe["case"]) == 1 && repeats(rows, column(s.header, maybe["case"][0])) {
-				take("case", "case", &s.cols.Case, column(s.header, maybe["case"][0]))
-			}
+	if c.State == "" && c.FromState != "" && c.FromState != NoColumn {
+		g.take("state", &s.cols.State, s.newStateOf(c.FromState))
+	}
+	if c.Activity == "" && column(s.header, DefaultActivity) < 0 {
+		g.guessActivity()
+	}
+	if state := orDefault(s.cols.State, s.cols.Activity); c.FromState == "" && (s.cols.State != "" || soundsLikeState(state) && len(o.MoreActivity) == 0) {
+		if at := s.oldStateOf(state); !slices.Contains(g.taken, at) {
+			g.take("old state", &s.cols.FromState, at)
 		}
 	}
-	if given.Activity == "" && column(s.header, DefaultActivity) < 0 {
-		if at, candidates := guess(s.header, usual.activities, taken); at >= 0 {
-			take("activity", "activity", &s.cols.Activity, at)
-		} else {
-			maybe["activity"] = candidates
+	if c.Timestamp == "" && column(s.header, DefaultTimestamp) < 0 {
+		g.guessTime()
+	}
+	for _, name := range []*string{&s.cols.Timestamp, &s.cols.FromState} {
+		if *name == NoColumn && column(s.header, NoColumn) < 0 {
+			*name = ""
 		}
 	}
-	if given.Timestamp == "" && column(s.header, DefaultTimestamp) < 0 {
-		// A second line of the header, or a total, has neither a case nor an activity.
-		events := slices.DeleteFunc(slices.Clone(rows), func(row []string) bool {
-			return len(taken) > 1 && !slices.ContainsFunc(taken, func(at int) bool { return clean(raw(row, at)) != "" })
-		})
-		at, clock, candidates := guessTimes(s.header, events, taken)
-		switch {
-		case at >= 0:
-			take("timestamp", "time", &s.cols.Timestamp, at)
-			if clock >= 0 {
-				take("timestamp", "time of day", &s.clockName, clock)
-			}
-		case len(candidates) == 0:
-			s.cols.Timestamp = ""
-			found = append(found, "no times, so the events keep the order of the file")
-		default:
-			maybe["timestamp"] = candidates
+	if len(g.found) > 0 {
+		flags := "--case, --activity and --timestamp"
+		if s.cols.FromState != "" || s.cols.StatesAlone() {
+			flags = "--case, --activity, --state, --from-state and --timestamp"
+		}
+		s.guessed = "reading " + strings.Join(g.found, ", ") + "; " + flags + " name other columns"
+	}
+}
+
+// take gives a column a role, unless at is -1.
+func (g *guesser) take(what string, name *string, at int) {
+	if at >= 0 {
+		*name = g.header[at]
+		g.taken = append(g.taken, at)
+		g.found = append(g.found, fmt.Sprintf("the %s from %q", what, *name))
+	}
+}
+
+func (g *guesser) guessCase() {
+	at, candidates := g.guess(usual.cases, g.taken)
+	if at < 0 && len(candidates) == 0 {
+		// The number of a row never repeats, and that of a case does.
+		if candidates = mayBeCase(g.header, g.taken); len(candidates) == 1 && repeats(g.rows, column(g.header, candidates[0])) {
+			at = column(g.header, candidates[0])
 		}
 	}
-	if len(found) > 0 {
-		s.guessed = "reading " + strings.Join(found, ", ") + "; --case, --activity and --timestamp name other columns"
+	g.maybe["case"] = candidates
+	g.take("case", &g.cols.Case, at)
+}
+
+// guessActivity finds the column of the activity. A table that has none may have states alone.
+func (g *guesser) guessActivity() {
+	last := len(usual.activities) - 1 // the names of states
+	at, candidates := g.guess(usual.activities[:last], g.taken)
+	if at < 0 && len(candidates) == 0 && g.cols.State == "" {
+		g.take("state", &g.cols.State, only(g.header, func(name string) bool { return soundsLikeState(name) && g.oldStateOf(name) >= 0 }))
 	}
-	return maybe
+	// Beside a state that the user named, a column with the name of a state has the activity.
+	if at < 0 && len(candidates) == 0 && (g.cols.State == "" || g.given.State != "" && g.oldStateOf(g.cols.State) < 0) {
+		at, candidates = g.guess(usual.activities[last:], g.taken)
+	}
+	if at < 0 && len(candidates) == 0 && g.cols.State != "" {
+		g.cols.Activity = g.cols.State
+		g.found = append(g.found, "no activities beside the states")
+	}
+	g.maybe["activity"] = candidates
+	g.take("activity", &g.cols.Activity, at)
+}
+
+func (g *guesser) guessTime() {
+	// A second line of the header, or a total, has neither a case nor an activity.
+	events := slices.DeleteFunc(slices.Clone(g.rows), func(row []string) bool {
+		return len(g.taken) > 1 && !slices.ContainsFunc(g.taken, func(at int) bool { return clean(raw(row, at)) != "" })
+	})
+	at, clock, candidates := g.guessTimes(events, g.taken)
+	g.maybe["timestamp"] = candidates
+	g.take("time", &g.cols.Timestamp, at)
+	g.take("time of day", &g.clockName, clock)
+	if at < 0 && len(candidates) == 0 {
+		g.cols.Timestamp = ""
+		if g.cols.Sequence == "" {
+			g.found = append(g.found, "no times, so the events keep the order of the file")
+		}
+	}
 }

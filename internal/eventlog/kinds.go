@@ -43,14 +43,10 @@ func (l *Log) checkText(head []byte) error {
 		return l.fail(0, nil, "is an HTML page", "the page of a login or an error may have been saved in place of the log: download it again; if it is a table, open it in a spreadsheet program and save it as CSV UTF-8")
 	case strings.HasPrefix(begin, "<?xml") && strings.Contains(begin, "excel.sheet"):
 		return l.fail(0, nil, "is an XML spreadsheet of Excel 2003", "open it in a spreadsheet program and save it as .xlsx or as CSV UTF-8")
-	case strings.HasPrefix(begin, "{") && (bytes.Contains(head, []byte(`"ocel:`)) || bytes.Contains(head, []byte(`"objectTypes"`)) || bytes.Contains(head, []byte(`"eventTypes"`))):
-		return l.fail(0, nil, isOCEL, flattenOCEL)
-	case strings.HasPrefix(begin, "{"), strings.HasPrefix(begin, `[{`):
-		return l.fail(0, nil, "is JSON", "write it as CSV with one row for each event, for example with: jq -r '[.case, .activity, .time] | @csv'")
 	}
 	if i := bytes.IndexByte(head, 0); i >= 0 {
 		line := 1 + bytes.Count(head[:i], []byte("\n"))
-		return l.fail(line, nil, fmt.Sprintf("has a zero byte (byte %d), so it is not a text", i+1), "this reader knows CSV, XES and .xlsx")
+		return l.fail(line, nil, fmt.Sprintf("has a zero byte (byte %d), so it is not a text", i+1), "this reader knows CSV, JSON, XES and .xlsx")
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package eventlog
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -60,18 +59,17 @@ var lifecycleNames = words("lifecycle lifecycletransition lifecyclestate transit
 // guessLifecycle finds the column with the lifecycle among those that have no other role. It has only words for a
 // lifecycle, and a usual name or both starts and completions.
 func (s *tableSource) guessLifecycle(rows [][]string) {
-	used := append([]int{s.caseAt, s.activityAt, s.timeAt, s.clockAt, s.stateAt}, s.more...)
 	named := false
 	var found []int
-	for at, name := range s.header {
+	for _, at := range s.unread() {
 		seen := make(map[Lifecycle]bool)
 		for _, row := range rows {
 			if cell := s.cell(row, at); cell != "" {
 				seen[lifecycleOf(cell)] = true
 			}
 		}
-		isNamed := lifecycleNames[plain(name)]
-		if slices.Contains(used, at) || len(seen) == 0 || seen[""] || !isNamed && !(seen[LifecycleStart] && seen[LifecycleComplete]) {
+		isNamed := lifecycleNames[plain(s.header[at])]
+		if len(seen) == 0 || seen[""] || !isNamed && !(seen[LifecycleStart] && seen[LifecycleComplete]) {
 			continue
 		}
 		if isNamed && !named {

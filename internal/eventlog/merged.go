@@ -1,11 +1,7 @@
 package eventlog
 
 import (
-	"archive/zip"
-	"bufio"
-	"cmp"
 	"encoding/xml"
-	"fmt"
 	"io"
 	"path"
 	"regexp"
@@ -57,40 +53,6 @@ func (m *merged) fill(row []string, line int) []string {
 	return row
 }
 
-// findMerged returns the ranges of merged cells of a sheet that have several rows. A part that cannot be read
-// has none here, and gives an error when its rows are read. excelize would keep the whole sheet in memory.
-func (l *Log) findMerged(a *archive, sheet string) (*merged, error) {
-	m := &merged{}
-	part, err := a.Open(sheetPart(a, sheet))
-	if err != nil {
-		return m, nil
-	}
-	defer part.Close()
-	scan := newXMLScanner(bufio.NewReader(part))
-	for {
-		token, err := scan.next()
-		if err != nil {
-			break
-		}
-		if token != xmlStart || string(scan.name) != "mergeCell" {
-			continue
-		}
-		for _, at := range scan.attrs {
-			if string(at.name) != "ref" {
-				continue
-			}
-			if c, ok := parseMerged(string(at.value)); ok {
-				m.ahead = append(m.ahead, c)
-			}
-		}
-		if len(m.ahead) > maxMerged {
-			return nil, l.fail(0, nil, fmt.Sprintf("the sheet %q has more than %d merged ranges", sheet, maxMerged), "save it as CSV UTF-8")
-		}
-	}
-	slices.SortStableFunc(m.ahead, func(a, b mergedCells) int { return cmp.Compare(a.from, b.from) })
-	return m, nil
-}
-
 // parseMerged reads a range such as A2:B5. ok is false if it has one row.
 func parseMerged(text string) (c mergedCells, ok bool) {
 	first, last, _ := strings.Cut(text, ":")
@@ -133,24 +95,25 @@ func sheetPart(a *archive, sheet string) string {
 	return ""
 }
 
-// decodePart reads a small part of a workbook.
+// decodePart reads a part of a workbook whose size checkBook has bounded.
 func decodePart(a *archive, name string, into any) error {
-	i := slices.IndexFunc(a.File, func(f *zip.File) bool { return f.Name == name })
-	if i < 0 {
+	f := findPart(a, name)
+	if f == nil {
 		return io.ErrUnexpectedEOF
 	}
-	r, err := a.File[i].Open()
+	r, err := f.Open()
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	return xml.NewDecoder(io.LimitReader(r, maxToken)).Decode(into)
+	return xml.NewDecoder(r).Decode(into)
 }
 
 // scientific finds numbers as workbooks of some programs have them, such as 1.0000001E7 for 10000001.
 var scientific = regexp.MustCompile(`^([0-9])(?:\.([0-9]+))?E([+-]?[0-9]{1,2})$`)
 
-// sheetNumber returns a number of a workbook as a sheet shows it. Other texts stay as they are.
+// sheetNumber returns a number of a workbook or of JSON as a sheet shows it. One that has lost digits keeps its exponent, since it
+// cannot identify a case. Other texts stay as they are.
 func sheetNumber(cell string) string {
 	if cell == "" || cell[0] < '0' || cell[0] > '9' || len(cell) > 30 {
 		return cell
@@ -161,17 +124,28 @@ func sheetNumber(cell string) string {
 	if strings.IndexByte(cell, 'E') < 0 {
 		return cell
 	}
-	parts := scientific.FindStringSubmatch(cell)
+	number, exact := plainNumber(cell)
+	if exact {
+		return number
+	}
+	mantissa, exponent, _ := strings.Cut(cell, "E")
+	return mantissa + "E+" + strings.TrimPrefix(exponent, "+")
+}
+
+// plainNumber writes a number without its exponent. exact is false if it has more digits than are known of it. Other texts stay
+// as they are.
+func plainNumber(text string) (number string, exact bool) {
+	parts := scientific.FindStringSubmatch(text)
 	if parts == nil || parts[2] == "" && parts[3][0] != '+' && parts[3][0] != '-' {
-		return cell // 1E7 may be a name
+		return text, true // 1E7 may be a name
 	}
 	point, _ := strconv.Atoi(parts[3]) // cannot fail: it has two digits
 	digits := parts[1] + strings.TrimRight(parts[2], "0")
 	switch {
 	case point < 0:
-		return "0." + strings.Repeat("0", -point-1) + digits
+		return "0." + strings.Repeat("0", -point-1) + digits, true
 	case point+1 >= len(digits):
-		return digits + strings.Repeat("0", point+1-len(digits))
+		return digits + strings.Repeat("0", point+1-len(digits)), point < exactDigits || point <= len(parts[2])
 	}
-	return digits[:point+1] + "." + digits[point+1:]
+	return digits[:point+1] + "." + digits[point+1:], true
 }

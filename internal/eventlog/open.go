@@ -18,7 +18,7 @@ import (
 )
 
 // Open opens a log file. It returns every error that the first bytes show: an empty file,
-// an unknown format, a missing column of a CSV file (MissingColumnError).
+// an unknown format, a missing column of a table (MissingColumnError).
 func Open(path string, opts Options) (*Log, error) {
 	f, err := os.Open(path)
 	if err != nil && strings.Contains(path, "://") {
@@ -77,14 +77,22 @@ func (l *Log) open(r io.Reader) error {
 		if len(l.opts.Where) > 0 {
 			l.selectLate() // which cases have events is not known before
 		}
+		if l.opts.Columns.Sequence != "" {
+			return l.fail(0, nil, "is XES, which has the events of each trace in their order", "leave out --sequence")
+		}
 		l.src = newXES(l, br)
 		return nil
+	case JSON:
+		if l.opts.Format == Auto && isOCELJSON(head) {
+			return l.fail(0, nil, isOCEL, flattenOCEL)
+		}
+		l.src, err = newJSONSource(l, br)
+		return err
 	case CSV:
-		cols := defaultColumns(l.opts.Columns)
-		l.src, err = newTableSource(l, newCSVTable(l, br, head, wantedColumns(cols)), cols)
+		l.src, err = newTableSource(l, newCSVTable(l, br, head, wantedColumns(defaultColumns(l.opts.Columns))))
 		return err
 	default:
-		return fmt.Errorf("event log: unknown format %q: use csv or xes", l.opts.Format)
+		return fmt.Errorf("event log: unknown format %q: use csv, json or xes", l.opts.Format)
 	}
 }
 
@@ -130,12 +138,16 @@ func format(given Format, base string, head []byte) Format {
 		return given
 	case bytes.HasPrefix(begin, []byte("<?xml")), bytes.HasPrefix(begin, []byte("<log")):
 		return XES
+	case jsonBegin.Match(begin), strings.HasSuffix(base, ".json"), strings.HasSuffix(base, ".jsonl"), strings.HasSuffix(base, ".ndjson"):
+		return JSON
 	case strings.HasSuffix(base, ".xes") || strings.HasSuffix(base, ".xml"):
 		return XES
 	case strings.HasSuffix(base, ".csv") || strings.HasSuffix(base, ".tsv"):
 		return CSV
 	case bytes.HasPrefix(begin, []byte("<")):
 		return XES
+	case jsonLine.Match(begin): // lines of text may stand before JSON Lines
+		return JSON
 	default:
 		return CSV
 	}

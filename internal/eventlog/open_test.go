@@ -94,7 +94,6 @@ func TestOtherKinds(t *testing.T) {
 		{"HTML", "\n<!DOCTYPE HTML><html><body>Log in</body></html>", "HTML page", "download it again"},
 		{"XHTML", `<?xml version="1.0"?><html xmlns="http://www.w3.org/1999/xhtml"/>`, "HTML page", ""},
 		{"Excel 2003", `<?xml version="1.0"?><?mso-application progid="Excel.Sheet"?><Workbook/>`, "Excel 2003", "save it"},
-		{"JSON", "{\"events\": []}", "JSON", "CSV"},
 		{"OCEL 1 in JSON", `{"ocel:global-log": {"ocel:version": "1.0"}}`, "object-centric", "ocel_flattening"},
 		{"OCEL 2 in JSON", `{"objectTypes": [{"name": "order"}]}`, "object-centric", "ocel_flattening"},
 		{"OCEL 1 in XML", "<?xml version='1.0'?>\n<log>\n<global scope='event'/><events><event/></events></log>", ":3: is an object-centric", "ocel_flattening"},

@@ -65,16 +65,43 @@ func (s *tableSource) sortByCase(form forms) (*byCase, error) {
 		b.ends[i] = total // the place of the next event of the case, and its end after the loop below
 		total += c.events
 	}
+	var twice repeatedHour
+	s.settleTimes(form, &twice)
+	s.dropZeroTimes()
 	const first, last = -62135596800, 253402300800 // the years 1 to 9999
 	var missing tallied
-	var wall wallClock
-	var twice repeatedHour
-	zone := s.log.opts.TimeZone
 	for i := range s.events.n {
 		e := s.events.at(i)
 		if e.missing() && s.cases[e.of].id != "" && s.timeAt >= 0 {
 			missing.add(int(e.line))
 		}
+		if !e.missing() && (int64(e.clock) < first || int64(e.clock) >= last) && s.cases[e.of].id != "" {
+			return nil, s.log.fail(int(e.line), nil, fmt.Sprintf("%s is outside the years 1 to 9999", s.cols.Timestamp), "")
+		}
+		s.log.sawTime(e.time())
+		b.events[b.ends[e.of]] = i
+		b.ends[e.of]++
+	}
+	s.inOrder = s.findDirection(b, &twice)
+	if missing.n > 0 {
+		place := ": events without one stay behind the event above them"
+		if s.cols.Sequence != "" {
+			place = ""
+		} else if b.newestFirst {
+			place = ": events without one stay behind the event below them, since the newest events come first in the file"
+		}
+		s.log.notes.say("%s no time (first in line %d)%s", plural(missing.n, "event has", "events have"), missing.line, place)
+	}
+	twice.place(s, b)
+	return b, nil
+}
+
+// settleTimes settles the times of all events. twice gets those whose local time occurs twice.
+func (s *tableSource) settleTimes(form forms, twice *repeatedHour) {
+	var wall wallClock
+	zone := s.log.opts.TimeZone
+	for i := range s.events.n {
+		e := s.events.at(i)
 		shown, isLocal := int64(0), zone != nil && e.isLocal(form)
 		if isLocal {
 			shown, _ = e.in(form, nil)
@@ -87,24 +114,8 @@ func (s *tableSource) sortByCase(form forms) (*byCase, error) {
 				wall.skipped.add(int(e.line))
 			}
 		}
-		if !e.missing() && (int64(e.clock) < first || int64(e.clock) >= last) && s.cases[e.of].id != "" {
-			return nil, s.log.fail(int(e.line), nil, fmt.Sprintf("%s is outside the years 1 to 9999", s.cols.Timestamp), "")
-		}
-		s.log.sawTime(e.time())
-		b.events[b.ends[e.of]] = i
-		b.ends[e.of]++
-	}
-	s.inOrder = s.findDirection(b, &twice)
-	if missing.n > 0 {
-		beside := "above them"
-		if b.newestFirst {
-			beside = "below them, since the newest events come first in the file"
-		}
-		s.log.notes.say("%s no time (first in line %d): events without one stay behind the event %s", plural(missing.n, "event has", "events have"), missing.line, beside)
 	}
 	wall.note(&s.log.notes, zone)
-	twice.place(s, b)
-	return b, nil
 }
 
 // findDirection finds out whether the file runs backwards: within the cases, events are earlier than the one above them,
@@ -138,7 +149,7 @@ func (s *tableSource) findDirection(b *byCase, twice *repeatedHour) (inOrder boo
 	if earlier == 0 && later == 0 && equal > 0 {
 		earlier, later = s.countTurns()
 	}
-	if b.newestFirst = earlier > 0 && later*few <= earlier; b.newestFirst && equal > 0 {
+	if b.newestFirst = earlier > 0 && later*few <= earlier; b.newestFirst && equal > 0 && s.cols.Sequence == "" {
 		s.log.notes.say("the newest events come first in the file, so it was read backwards: of events with the same time, the last in the file is the first")
 	}
 	return inOrder
@@ -164,7 +175,7 @@ func (s *tableSource) countTurns() (earlier, later int) {
 	return earlier, later
 }
 
-// whole builds the Case from its records. n is its index.
+// whole builds the Case from its records, which are in order. n is its index.
 func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, error) {
 	var more caseExtra
 	if c.extra != nil {
@@ -177,29 +188,26 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 	if more.begin != nil {
 		more.begin.Time = time.Time{}
 		if !more.beginAt.missing() {
-			more.begin.Time = more.beginAt.at(form, s.log.opts.TimeZone)
+			if t := more.beginAt.at(form, s.log.opts.TimeZone); !isEndOfTime(t.Unix()) {
+				more.begin.Time = t
+			}
 		}
 	}
 	order := b.of(n)
-	if b.newestFirst {
-		slices.Reverse(order)
-	}
-	s.sortByTime(order)
 	out := Case{ID: c.id, Begin: more.begin, Meta: meta, Events: make([]Event, len(order))}
 	for i, at := range order {
 		e := s.events.at(at)
-		if i > 0 {
-			before := s.events.at(order[i-1])
-			if e.activity == before.activity {
-				s.life.repeats++
-			} else if !e.missing() && !before.missing() && e.compare(before) == 0 {
-				s.ties.add(int(e.line))
-			}
+		if i > 0 && e.activity == s.events.at(order[i-1]).activity {
+			s.life.repeats++
 		}
 		if s.isRepeated(order, i) {
 			s.repeated.add(int(e.line))
 		}
 		out.Events[i] = Event{Case: c.id, Activity: s.names.all[e.activity], State: s.names.all[e.state], Time: e.time(), Line: int(e.line)}
+		out.Events[i].Tied = i > 0 && s.isTied(order[i-1], at)
+		if s.fromAt >= 0 {
+			out.Events[i].From = s.names.oldStateName(*s.from.at(at))
+		}
 		if len(s.dataAt) > 0 {
 			out.Events[i].Data = s.log.converted(*s.data.at(at))
 		}
@@ -286,7 +294,7 @@ func (s *tableSource) passOverTotals() {
 		}
 		first--
 	}
-	if first == 0 || first == s.events.n || s.timeAt < 0 {
+	if first == 0 || first == s.events.n || s.timeAt < 0 || s.json != nil {
 		return
 	}
 	for i := range first {
@@ -297,6 +305,9 @@ func (s *tableSource) passOverTotals() {
 	line := int(s.events.at(first).line)
 	for i := first; i < s.events.n; i++ {
 		e := s.events.at(i)
+		if s.cases[e.of].id != "" {
+			s.log.counts.pass(Remark, 1, int(e.line))
+		}
 		s.cases[e.of] = tableCase{}
 		s.log.notes.count("the last row was passed over: it has no time and a case of its own, as totals have",
 			"the last %d rows were passed over: they have no time and a case of their own, as totals have", line)

@@ -19,3 +19,12 @@ func (p *pages[T]) add(v T) {
 }
 
 func (p *pages[T]) at(i uint32) *T { return &p.all[i/pageSize][i%pageSize] }
+
+// set sets an element, and makes the list longer if it ends before that. The elements between are zero.
+func (p *pages[T]) set(i uint32, v T) {
+	var zero T
+	for p.n <= i {
+		p.add(zero)
+	}
+	*p.at(i) = v
+}

@@ -30,8 +30,8 @@ func TestRealLogs(t *testing.T) {
 		learn                                               int // cases
 		learned, others, novel, distinct, deviating, events int
 	}{
-		{"receipt.csv", Columns{DefaultCase, DefaultActivity, DefaultTimestamp, ""}, 1000, 87, 434, 14, 13, 7, 8577},
-		{"running_example.csv", Columns{"case_id", "activity", "timestamp", ""}, 4, 13, 2, 4, 4, 2, 42},
+		{"receipt.csv", Columns{Case: DefaultCase, Activity: DefaultActivity, Timestamp: DefaultTimestamp}, 1000, 87, 434, 14, 13, 7, 8577},
+		{"running_example.csv", Columns{Case: "case_id", Activity: "activity", Timestamp: "timestamp"}, 4, 13, 2, 4, 4, 2, 42},
 		{"running_example.xes", Columns{}, 4, 13, 2, 4, 4, 2, 42},
 		{"roadtraffic100traces.csv", Columns{}, 50, 12, 50, 7, 7, 2, 0},
 	} {

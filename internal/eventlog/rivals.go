@@ -3,7 +3,6 @@ package eventlog
 import (
 	"fmt"
 	"hash/maphash"
-	"slices"
 )
 
 // rival is a column with times. A log may have several, such as created_at, which is the same in all rows of a
@@ -24,11 +23,10 @@ func (s *tableSource) findRivals(rows [][]string) []rival {
 	if s.timeAt < 0 || s.log.opts.Columns.Timestamp != "" || s.cols.Timestamp == DefaultTimestamp {
 		return nil
 	}
-	used := append([]int{s.caseAt, s.activityAt, s.timeAt, s.clockAt, s.stateAt, s.lifeAt}, s.more...)
 	out := []rival{{at: s.timeAt}}
-	numbers := hasNumbers(rows, s.timeAt)
-	for at, name := range s.header {
-		if k := kindsOf(name, rows, at); !slices.Contains(used, at) && k.dates > 0 && k.clocks+k.others == 0 && hasNumbers(rows, at) == numbers {
+	numbers := s.kindsOf(rows, s.timeAt).numbers > 0
+	for _, at := range s.unread() {
+		if k := s.kindsOf(rows, at); k.dates > 0 && k.clocks+k.others == 0 && k.numbers > 0 == numbers && (!numbers || s.soundsLikeTime(at)) {
 			out = append(out, rival{at: at})
 		}
 	}
@@ -36,14 +34,6 @@ func (s *tableSource) findRivals(rows [][]string) []rival {
 		return nil
 	}
 	return out
-}
-
-// hasNumbers reports whether a column has times that are plain numbers, as amounts are too.
-func hasNumbers(rows [][]string, at int) bool {
-	return slices.ContainsFunc(rows, func(row []string) bool {
-		m, can, _ := scanTime(raw(row, at))
-		return can != 0 && m.date&kindMask == kindNumber
-	})
 }
 
 // compareRivals notes which columns have several values in the case n. It ends the comparison once the chosen

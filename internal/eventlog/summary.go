@@ -129,14 +129,7 @@ func (l *Log) OtherColumns() []string {
 	if !ok {
 		return nil
 	}
-	used := append([]int{s.caseAt, s.activityAt, s.timeAt, s.clockAt, s.stateAt}, s.more...)
-	other := []string{}
-	for i, name := range s.header {
-		if !slices.Contains(used, i) && name != "" {
-			other = append(other, name)
-		}
-	}
-	return other
+	return slices.DeleteFunc(s.namesOf(s.unread()), func(name string) bool { return name == "" })
 }
 
 // TimeForm says how the timestamps of a table were read. It is empty for XES, and before Cases has been read.

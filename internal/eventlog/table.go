@@ -10,11 +10,18 @@ import (
 	"unicode/utf8"
 )
 
-// table is a CSV file or the sheet of a workbook.
+// table is a CSV file, the sheet of a workbook, or JSON. It counts what it reads in Log.counts, and what it does not return.
 type table interface {
-	// next returns the next row that is not empty, and the line at which it begins. The row is valid until
+	// next returns the next row that is not empty. Its cells are valid until
 	// the next call. After the last row, the error is io.EOF; other errors are of the type Error.
-	next() (row []string, line int, err error)
+	next() (record, error)
+}
+
+// record is a row of a table.
+type record struct {
+	cells []string
+	// line is where it begins, and more how many further lines it has in a CSV file.
+	line, more int
 }
 
 // delimiters lists the delimiters that detect tries, in this order.
@@ -38,9 +45,17 @@ type csvTable struct {
 func newCSVTable(l *Log, r io.Reader, head []byte, wanted []string) *csvTable {
 	comma := l.opts.Delimiter
 	if comma == 0 {
-		comma = detect(head, wanted)
+		comma = detect(head, wanted, &l.opts)
 	}
-	return &csvTable{log: l, comma: comma, r: newCSVReader(r, comma, isPadded(head, comma))}
+	l.counts.Unit = "line"
+	return &csvTable{log: l, comma: comma, r: l.opts.csvReader(r, head, comma)}
+}
+
+// csvReader returns a reader of a text that begins with head.
+func (o *Options) csvReader(r io.Reader, head []byte, comma rune) *csvReader {
+	c := newCSVReader(r, comma, isPadded(head, comma))
+	c.quotes, c.escapes = o.Quotes, o.Escapes
+	return c
 }
 
 // separatorLine returns the delimiter that the first line of a text names, as in sep=; for Excel.
@@ -64,13 +79,13 @@ func isPadded(head []byte, comma rune) bool {
 
 // detect chooses the delimiter with which a row near the beginning has the most of the wanted columns. If
 // several delimiters are equally good, detect chooses the one that gives a header with the most cells.
-func detect(head []byte, wanted []string) rune {
+func detect(head []byte, wanted []string, o *Options) rune {
 	if r, ok := separatorLine(head); ok {
 		return r
 	}
 	best, bestFound, bestMost := delimiters[0], -1, -1
 	for _, d := range delimiters {
-		r := newCSVReader(bytes.NewReader(head), d, isPadded(head, d))
+		r := o.csvReader(bytes.NewReader(head), head, d)
 		var rows [][]string
 		for range sampleRows {
 			row, err := r.read()
@@ -89,12 +104,21 @@ func detect(head []byte, wanted []string) rune {
 	return best
 }
 
-func (t *csvTable) next() ([]string, int, error) {
+func (t *csvTable) next() (record, error) {
+	counts, before := &t.log.counts, t.r.line
 	row, err := t.r.read()
+	counts.Read = t.r.line
+	counts.pass(Empty, t.r.start-before-1, before+1)
 	if err != nil {
-		return nil, 0, t.failure(err)
+		return record{}, t.failure(err)
 	}
-	return row, t.r.start, nil
+	more := t.r.line - t.r.start
+	counts.pass(Continuation, more, t.r.start+1)
+	if t.r.stray {
+		const why = " read as text, as in exports without quoting: --quotes none or --quotes double says it for the whole file"
+		t.log.notes.count("stray double quotes in 1 line were"+why, "stray double quotes in %d lines were"+why, t.r.start)
+	}
+	return record{cells: row, line: t.r.start, more: more}, nil
 }
 
 // failure converts an error of a csvReader or of the file into an Error. It returns io.EOF as it is.
@@ -106,20 +130,20 @@ func (t *csvTable) failure(err error) error {
 	case errors.Is(err, errTokenTooLong):
 		return l.fail(t.r.start, err, "the record cannot be read", "")
 	case errors.Is(err, errQuoteOpen), errors.Is(err, errQuoteText):
-		return l.fail(t.r.start, nil, err.Error(), `write a double quote within a quoted field as ""`)
+		return l.fail(t.r.start, nil, err.Error(), hintQuotes)
 	}
 	return l.fail(0, err, "cannot be read", "")
 }
 
 // wrongFields returns the error about a row that does not have the fields of the header, but n.
 func (s *tableSource) wrongFields(line, n int) error {
-	hint := "fill in the missing cells"
+	hint := "it has cells behind the last column: give their columns names"
 	if t, ok := s.table.(*csvTable); ok && n < len(s.header) {
 		hint = fmt.Sprintf("it has %d, and %q is missing: complete it, or get the file again if it is cut off here; the delimiter is %q", n, s.header[n], t.comma)
 	} else if ok {
-		hint = fmt.Sprintf("the delimiter is %q: put fields that contain it into double quotes, or name another delimiter", t.comma)
+		hint = fmt.Sprintf("the delimiter is %q: put fields that contain it into double quotes, or name another delimiter, or use --escapes if a backslash stands before it", t.comma)
 	}
-	return s.log.fail(line, nil, fmt.Sprintf("the record does not have the %d fields of the header", len(s.header)), hint)
+	return s.log.fail(line, nil, fmt.Sprintf("the record does not have the %d fields of the header", len(s.header)), hint+"; --skip-bad-lines passes over such records")
 }
 
 // findHeader returns the index of the row with the most of the wanted columns, and how many it has. If no

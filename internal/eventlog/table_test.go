@@ -96,12 +96,12 @@ func TestSheetsRefused(t *testing.T) {
 
 // The order of the events is that of their times, and a note tells where the times do not show it.
 func TestOrderOfSheets(t *testing.T) {
-	const backwards, days = "so it was read backwards", "a date without a time of day"
+	const backwards, days, open = "so it was read backwards", "a date without a time of day", "which came first is not certain"
 	for _, tc := range []struct{ name, text, timestamp, want, note string }{
 		{"days, newest first", "case,activity,time\n2,pay,2026-03-04\n2,order,2026-03-04\n1,pay,2026-03-03\n1,order,2026-03-03\n", "", "2: order@3 pay@2\n1: order@5 pay@4\n", backwards},
-		{"days, oldest first", "case,activity,time\n1,order,2026-03-03\n1,pay,2026-03-03\n2,order,2026-03-04\n2,pay,2026-03-04\n", "", "1: order@2 pay@3\n2: order@4 pay@5\n", ""},
-		{"days, cases in no order", "case,activity,time\n1,order,2026-03-03\n1,pay,2026-03-03\n2,order,2026-03-04\n3,order,2026-03-02\n", "", "1: order@2 pay@3\n2: order@4\n3: order@5\n", ""},
-		{"one day", "case,activity,time\n1,order,2026-03-03\n1,pay,2026-03-03\n", "", "1: order@2 pay@3\n", ""},
+		{"days, oldest first", "case,activity,time\n1,order,2026-03-03\n1,pay,2026-03-03\n2,order,2026-03-04\n2,pay,2026-03-04\n", "", "1: order@2 pay@3\n2: order@4 pay@5\n", open},
+		{"days, cases in no order", "case,activity,time\n1,order,2026-03-03\n1,pay,2026-03-03\n2,order,2026-03-04\n3,order,2026-03-02\n", "", "1: order@2 pay@3\n2: order@4\n3: order@5\n", open},
+		{"one day", "case,activity,time\n1,order,2026-03-03\n1,pay,2026-03-03\n", "", "1: order@2 pay@3\n", open},
 		{"a day among times", "case,activity,time\n1,order,2026-03-03 09:00\n1,pay,2026-03-03\n", "", "1: pay@3 order@2\n", "1 row has " + days + " (first in line 3)"},
 		{"one day, in no order", "case,activity,time\n1,approve,2026-03-04\n1,create,2026-03-01\n1,order,2026-03-04\n", "", "1: create@3 approve@2 order@4\n",
 			"1 event has the same time as the event before (first in line 4), and the file has the events in no order"},
@@ -109,7 +109,7 @@ func TestOrderOfSheets(t *testing.T) {
 		{"midnight", "case,activity,time\n1,order,20260303090000\n1,pay,20260304000000\n", "", "1: order@2 pay@3\n", ""},
 		{"a time of day is missing", "case,activity,date,clock\n1,order,2026-03-03,09:00\n1,pay,2026-03-03,\n", "", "1: pay@3 order@2\n", days},
 		{"the time of day by its name", "case,activity,date,end,time\n1,pay,2026-03-03,12:00,10:00\n1,order,2026-03-03,13:00,09:00\n", "", "1: order@3 pay@2\n", `the time of day from "time"`},
-		{"a duration", "case,activity,date,duration\n1,order,2026-03-03,02:00\n1,pay,2026-03-03,01:00\n", "", "1: order@2 pay@3\n", ""},
+		{"a duration", "case,activity,date,duration\n1,order,2026-03-03,02:00\n1,pay,2026-03-03,01:00\n", "", "1: order@2 pay@3\n", open},
 		{"only the date is named", "case,activity,from,start,end\n1,order,2026-03-03,10:00,11:00\n1,pay,2026-03-03,09:00,12:00\n", "from", "1: order@2 pay@3\n", `--timestamp "from" --timestamp "start" reads both`},
 	} {
 		got, noted, err := readNotes(tc.text, "l.csv", Options{Columns: Columns{Timestamp: tc.timestamp}})
@@ -123,7 +123,7 @@ func TestOrderOfSheets(t *testing.T) {
 // Several columns can make up the activity, and the time.
 func TestSeveralColumns(t *testing.T) {
 	const text = "c,a,l,d,t\n1,A,start,2026-03-02 00:00:00,09:05\n1,A,complete,2026-03-02 00:00:00,09:04\n"
-	got, err := read(text, "l.csv", Options{Columns: Columns{"c", "a", "d", ""}, MoreActivity: []string{"l"}, ClockColumn: "t"})
+	got, err := read(text, "l.csv", Options{Columns: Columns{Case: "c", Activity: "a", Timestamp: "d"}, MoreActivity: []string{"l"}, ClockColumn: "t"})
 	if want := "1: A+complete@3 A+start@2\n"; err != nil || got != want {
 		t.Errorf("got %v, %s, want %s", err, got, want)
 	}

@@ -1,11 +1,6 @@
 package eventlog
 
-import (
-	"fmt"
-	"regexp"
-	"strconv"
-	"strings"
-)
+import "strings"
 
 // tableCase collects the data of a case while the table is read. Cases that are not selected have no id.
 type tableCase struct {
@@ -47,19 +42,16 @@ func (c *tableCase) addMeta(record []string, at []int) (stored int) {
 	return stored
 }
 
-// findCase finds the case of an identifier that is written in this way for the first time, or begins it. known reports
+// findCase finds the case of a row whose identifier is written in this way for the first time, or begins it. known reports
 // whether an earlier row has the case.
-func (s *tableSource) findCase(id string, line int) (n int, known bool, err error) {
+func (s *tableSource) findCase(row []string, line int) (n int, known bool, err error) {
 	l := s.log
-	exact, err := s.checkCase(id, line)
+	id, err := s.exactKey(row, line)
 	if err != nil {
 		return 0, false, err
 	}
-	if exact != id {
-		id = exact
-		if n, known = s.byCase[id]; known {
-			return n, true, nil
-		}
+	if n, known = s.byCase[id]; known {
+		return n, true, nil
 	}
 	id = strings.Clone(id) // a part of the record would keep all of it
 	if n, known = findAlike(&s.casesAs, s.byCase, id); known {
@@ -80,29 +72,4 @@ func (s *tableSource) findCase(id string, line int) (n int, known bool, err erro
 	s.byCase[id] = n
 	s.cases = append(s.cases, tableCase{id: full, line: uint32(line)})
 	return n, false, nil
-}
-
-// rounded finds numbers as spreadsheets show long ones, such as 4.50001E+11.
-var rounded = regexp.MustCompile(`^([0-9])(?:[.,]([0-9]+))?[Ee]\+([0-9]{1,2})$`)
-
-// checkCase refuses the identifier of a case that several cases may have because a spreadsheet has changed it. It
-// returns the whole number for one that has all of its digits, such as 4.711E+03.
-func (s *tableSource) checkCase(id string, line int) (string, error) {
-	if len(id) > 2 && strings.Trim(id, "#") == "" {
-		return "", s.log.fail(line, nil, fmt.Sprintf("%s: %q may stand for several cases", s.cols.Case, id),
-			"the column was too narrow when the sheet was saved: widen it and save again")
-	}
-	if !strings.ContainsAny(id, "Ee") {
-		return id, nil
-	}
-	parts := rounded.FindStringSubmatch(id)
-	if parts == nil {
-		return id, nil
-	}
-	exponent, _ := strconv.Atoi(parts[3]) // cannot fail: it has two digits
-	if digits := parts[1] + parts[2]; exponent == len(digits)-1 {
-		return digits, nil
-	}
-	return "", s.log.fail(line, nil, fmt.Sprintf("%s: %q may stand for several cases", s.cols.Case, id),
-		"a spreadsheet has rounded the number: export the log again, with that column as text")
 }

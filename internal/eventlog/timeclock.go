@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"regexp"
 	"strings"
 	"time"
 )
@@ -116,6 +117,9 @@ func (p *scanner) fraction() int {
 
 // half reads AM or PM, as in 9:05 a.m. It returns 'a', 'p', or 0 if there is neither.
 func (p *scanner) half() byte {
+	if c := p.peek() | 0x20; c != 'a' && c != 'p' {
+		return 0
+	}
 	rest := strings.ToLower(p.s[p.i:min(len(p.s), p.i+5)])
 	for _, form := range []string{"am", "pm", "a.m.", "p.m.", "a. m.", "p. m."} {
 		if !strings.HasPrefix(rest, form) {
@@ -143,49 +147,35 @@ func halfDay(hour int, half byte) (of24 int, ok bool) {
 	return hour % 12, true
 }
 
-// zone reads the zone after a time, to the end of the text or to a year: Z, +01:00, GMT+0100, a name that
-// means one zone only, and names in brackets after it. The zone may be missing.
+// zone reads the zone after a time, to the end of the text or to a year: Z, +01:00, GMT+0100, or a name, and what explains it.
+// The zone may be missing. The caller calls explainZone once it has the year.
 func (p *scanner) zone() bool {
 	p.blanks()
-	named := false
+	if p.peek() == 'Z' && p.i+1 == len(p.s) {
+		p.i, p.east = p.i+1, zoneBase
+		return true
+	}
 	if c := p.peek(); c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z' {
+		if p.local != nil && strings.Contains(p.local.String(), "/") && p.s[p.i:] == p.local.String() {
+			p.i = len(p.s)
+			return true
+		}
 		start := p.i
-		east, known := zones[strings.ToUpper(p.word())]
-		if !known {
-			p.trouble = "the time zone " + p.s[start:] + " is not certain: write it as in +01:00"
+		name := strings.ToUpper(p.word())
+		if east, known := zones[name]; known {
+			p.east = uint64(east + zoneBase)
+		} else if p.name = name; p.peek() == '/' {
+			p.trouble = "the time zone " + p.s[start:] + " needs --time-zone " + p.s[start:]
 			return false
 		}
-		p.east, named = uint64(east+zoneBase), true
 	}
 	if c := p.peek(); c == '+' || c == '-' || strings.HasPrefix(p.s[p.i:], "−") {
-		if named && p.east != zoneBase {
+		if p.name != "" || p.east != 0 && p.east != zoneBase || !p.offset() {
 			return false
 		}
-		p.i++
-		if c > '-' {
-			p.i += len("−") - 1
+		if rest := p.s[p.i:]; len(rest) > 1 && rest[0] == ' ' && afterOffset.MatchString(rest) {
+			p.i = len(p.s)
 		}
-		hours, width := p.number()
-		minutes := 0
-		switch {
-		case width == 4:
-			hours, minutes = hours/100, hours%100
-		case width > 2 || width == 0:
-			return false
-		case p.peek() == ':':
-			p.i++
-			if minutes, width = p.number(); width != 2 {
-				return false
-			}
-		}
-		if hours > 23 || minutes > 59 {
-			return false
-		}
-		east := hours*60 + minutes
-		if c != '+' {
-			east = -east
-		}
-		p.east = uint64(east + zoneBase)
 	}
 	p.blanks()
 	if c := p.peek(); c == '(' || c == '[' {
@@ -197,6 +187,56 @@ func (p *scanner) zone() bool {
 		p.i += end + 1
 	}
 	return true
+}
+
+// afterOffset finds the name of a zone behind its offset, and the monotonic clock, as Go prints them: -0700 PDT m=+0.25.
+var afterOffset = regexp.MustCompile(`^ ([A-Z][A-Za-z]{2,4}|[A-Z][a-z]+(/[A-Za-z_-]+)+|[+-]\d\d(\d\d)?)( m=[+-][\d.]+)?$`)
+
+// offset reads how far a zone is from UTC, from its sign on.
+func (p *scanner) offset() bool {
+	sign := p.peek()
+	if p.i++; sign > '-' {
+		p.i += len("−") - 1
+	}
+	hours, width := p.number()
+	minutes := 0
+	switch {
+	case width == 4:
+		hours, minutes = hours/100, hours%100
+	case width > 2 || width == 0:
+		return false
+	case p.peek() == ':':
+		p.i++
+		if minutes, width = p.number(); width != 2 {
+			return false
+		}
+	}
+	east := hours*60 + minutes
+	if sign != '+' {
+		east = -east
+	}
+	p.east = uint64(east + zoneBase)
+	return hours <= 23 && minutes <= 59
+}
+
+// explainZone sets the zone for a name that means different ones in different countries, if the zone of the log has that name in
+// the year of the text.
+func (p *scanner) explainZone(year int) bool {
+	if p.name == "" {
+		return true
+	}
+	if p.local == nil {
+		p.trouble = "the time zone " + p.name + " is not certain: say where it is with --time-zone, such as America/New_York, or write it as in +01:00"
+		return false
+	}
+	for _, month := range [...]time.Month{1, 7, 13} {
+		if name, east := time.Date(year, month, 1, 0, 0, 0, 0, time.UTC).In(p.local).Zone(); strings.EqualFold(name, p.name) {
+			p.east = uint64(east/60 + zoneBase)
+			return true
+		}
+	}
+	p.trouble = "the time zone " + p.name + " is not certain, and --time-zone " + p.local.String() + " has none of that name: name another zone, or write it as in +01:00"
+	return false
 }
 
 // zones are the names of zones that mean one thing everywhere, with the minutes east of Greenwich. Names

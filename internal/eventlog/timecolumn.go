@@ -29,6 +29,7 @@ type timeColumn struct {
 	// days counts the dates without a time of day, and clocks the others.
 	days   tallied
 	clocks int
+	zones  zoneMix
 }
 
 // conflicts are the pairs of forms that one text may allow.
@@ -44,18 +45,18 @@ type timeText struct {
 
 // read reads a timestamp. An empty text is a missing one, and so is one with an error.
 func (c *timeColumn) read(text string, line int) (moment, error) {
-	if strings.TrimSpace(text) == "" {
+	if strings.TrimSpace(text) == "" || text == "0" && c.format == nil {
 		return moment{}, nil
 	}
 	var m moment
 	var can forms
 	var trouble string
 	if c.format == nil || c.isBook {
-		m, can, trouble = scanTime(text)
+		m, can, trouble = scanTimeIn(text, c.zone)
 	}
 	if c.format != nil && can != excelDays {
 		var err error
-		if m, can, err = c.format.read(text); err != nil {
+		if m, can, err = c.format.read(text, c.zone); err != nil {
 			return moment{}, err
 		}
 	}
@@ -97,12 +98,23 @@ func (c *timeColumn) read(text string, line int) (moment, error) {
 	return m, nil
 }
 
+// scan reads a text by itself, as the format says or in any usual form. It changes nothing.
+func (c *timeColumn) scan(text string) (m moment, can forms, trouble string) {
+	if c.format != nil {
+		if m, can, err := c.format.read(text, c.zone); err == nil && m.date&kindMask != kindNumber {
+			return m, can, ""
+		}
+	}
+	return scanTimeIn(text, c.zone)
+}
+
 // tally counts the dates without a time of day.
 func (c *timeColumn) tally(m moment, can forms, text string, line int) {
 	if isDay(m, can) && !strings.Contains(text, ":") && countDigits(text) <= len("20260302") {
 		c.days.add(line)
 	} else {
 		c.clocks++
+		c.zones.see(m, line)
 	}
 }
 
@@ -123,8 +135,9 @@ func countDigits(text string) (n int) {
 	return n
 }
 
-// note tells about dates without a time of day among others.
+// note tells about dates without a time of day among others, and times without a zone.
 func (c *timeColumn) note(n *notes) {
+	c.zones.note(n, c.zone)
 	// In a workbook, midnight is a day number too, so a few of them are usual.
 	if c.can == excelDays && c.days.n < c.clocks/20 {
 		return

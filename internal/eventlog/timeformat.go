@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // TimeFormat says how timestamps are written. See ParseTimeFormat.
@@ -74,12 +75,12 @@ func ParseTimeFormat(text string) (*TimeFormat, error) {
 // String returns the format as it was given.
 func (f *TimeFormat) String() string { return f.text }
 
-// read reads a timestamp.
-func (f *TimeFormat) read(text string) (moment, forms, error) {
+// read reads a timestamp. local is the zone of the log, or nil.
+func (f *TimeFormat) read(text string, local *time.Location) (moment, forms, error) {
 	wrong := func() (moment, forms, error) {
 		return moment{}, 0, fmt.Errorf("%q is not written as --time-format %q says", text, f.text)
 	}
-	p := scanner{s: strings.TrimSpace(text)}
+	p := scanner{s: strings.TrimSpace(text), local: local}
 	if c := f.fields[0].letter; c == 'X' || c == 'x' {
 		m, ok := scanDigits(p.s)
 		if !ok || m.date>>8&0xff > 9 {
@@ -138,6 +139,9 @@ func (f *TimeFormat) read(text string) (moment, forms, error) {
 	}
 	if p.blanks(); p.i < len(p.s) {
 		return wrong()
+	}
+	if !p.explainZone(v['y']) {
+		return moment{}, 0, notATime(text, p.trouble)
 	}
 	return moment{packDate(kindFixed, v['y'], v['M'], v['d']), clock | p.east<<zoneShift}, dayFirst, nil
 }

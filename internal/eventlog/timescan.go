@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -14,6 +15,9 @@ type scanner struct {
 	east uint64
 	// trouble says what is wrong with a part that was recognized.
 	trouble string
+	// local is the zone of the log, or nil. name is the name of a zone that only it can explain, such as PST.
+	local *time.Location
+	name  string
 }
 
 // maxTimeText is the greatest length of a timestamp, in bytes.
@@ -21,7 +25,10 @@ const maxTimeText = 100
 
 // scanTime reads a timestamp. can has the forms that the text allows; it is empty if the text is no
 // timestamp, and then trouble may say why.
-func scanTime(text string) (m moment, can forms, trouble string) {
+func scanTime(text string) (m moment, can forms, trouble string) { return scanTimeIn(text, nil) }
+
+// scanTimeIn is scanTime for a log in a zone, which may be nil. The text may name that zone, as PST does America/Los_Angeles.
+func scanTimeIn(text string, local *time.Location) (m moment, can forms, trouble string) {
 	text = strings.TrimSpace(text)
 	if text == "" || len(text) > maxTimeText {
 		return m, 0, ""
@@ -29,7 +36,7 @@ func scanTime(text string) (m moment, can forms, trouble string) {
 	if m, can, ok := scanNumber(text); ok {
 		return m, can, ""
 	}
-	p := scanner{s: text}
+	p := scanner{s: text, local: local}
 	m, can, late := p.date()
 	if can == 0 {
 		return m, 0, p.trouble
@@ -47,7 +54,8 @@ func scanTime(text string) (m moment, can forms, trouble string) {
 		}
 		m.date = packDate(kindFixed, year, month, day)
 	}
-	if p.blanks(); p.i < len(p.s) {
+	year, _, _ := unpackDate(m.date)
+	if p.blanks(); p.i < len(p.s) || !p.explainZone(year) {
 		return m, 0, p.trouble
 	}
 	m.clock = clock | p.east<<zoneShift

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -60,7 +61,7 @@ func (p *packed) Read(b []byte) (int, error) {
 // and its name without the extension of the packing. If the log is a workbook, unpack returns the archive.
 func (l *Log) unpack(r io.Reader, name string) (br *bufio.Reader, base string, book *archive, err error) {
 	file, _ := r.(*os.File)
-	br = bufio.NewReaderSize(r, maxHeader)
+	br = bufio.NewReaderSize(l.measure(r, l.budget.size), maxHeader)
 	for layer := 0; ; layer++ {
 		head, err := br.Peek(64)
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -105,7 +106,7 @@ func (l *Log) unpack(r io.Reader, name string) (br *bufio.Reader, base string, b
 				return nil, name, nil, l.fail(0, err, fmt.Sprintf("%q in the archive cannot be read", entry.Name), "")
 			}
 			l.close = append(l.close, rc)
-			in, out, name = &countingReader{n: int64(entry.CompressedSize64)}, rc, path.Base(entry.Name)
+			in, out, name = &countingReader{n: int64(entry.CompressedSize64)}, l.measure(rc, int64(entry.UncompressedSize64)), path.Base(entry.Name)
 		}
 		file = nil
 		br = bufio.NewReaderSize(&packed{in: in, out: out}, maxHeader)
@@ -193,7 +194,10 @@ func (l *Log) chooseEntry(a *archive) (*zip.File, error) {
 			logs = append(logs, f)
 		}
 	}
-	if len(logs) == 0 {
+	// JSON beside another log describes it.
+	if others := slices.DeleteFunc(slices.Clone(logs), func(f *zip.File) bool { return strings.EqualFold(path.Ext(f.Name), ".json") }); len(others) > 0 {
+		logs = others
+	} else if len(logs) == 0 {
 		logs = all
 	}
 	switch len(logs) {
@@ -220,7 +224,7 @@ func isLogName(name string) bool {
 		name = strings.TrimSuffix(name, ext)
 	}
 	switch path.Ext(name) {
-	case ".csv", ".tsv", ".tab", ".xes", ".xml", ".xlsx", ".xlsm", ".txt":
+	case ".csv", ".tsv", ".tab", ".xes", ".xml", ".xlsx", ".xlsm", ".txt", ".json", ".jsonl", ".ndjson":
 		return !strings.HasPrefix(name, "readme") && !strings.HasPrefix(name, "license")
 	}
 	return false

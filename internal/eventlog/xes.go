@@ -34,6 +34,9 @@ type xesSource struct {
 	strays      xesStrays
 	// idle is how many elements followed the last one that is a trace or an event.
 	idle int
+	// within says why the events of the element below the log that is being read are passed over. It is empty in a trace that
+	// is selected.
+	within Reason
 	// held counts the cases.
 	held int
 	// unnamed and empty count traces without a name, and those without events.
@@ -52,6 +55,7 @@ func newXES(l *Log, r *bufio.Reader) *xesSource {
 				Activity:  orDefault(given.Activity, DefaultActivity),
 				Timestamp: orDefault(given.Timestamp, DefaultTimestamp),
 				State:     given.State,
+				FromState: given.FromState,
 			},
 			clock: timeParser{format: l.opts.TimeFormat, zone: l.opts.TimeZone},
 			life:  lifecycles{want: l.opts.Lifecycle},
@@ -68,7 +72,14 @@ func newXES(l *Log, r *bufio.Reader) *xesSource {
 	for _, m := range l.opts.Where {
 		own = append(own, strings.TrimPrefix(m.Column, "case:"))
 	}
+	for _, name := range l.opts.MoreCase {
+		own = append(own, strings.TrimPrefix(name, "case:"))
+	}
 	s.own.want(own...)
+	if s.cols.FromState == NoColumn {
+		s.cols.FromState = ""
+	}
+	l.counts.Unit = "event"
 	return s
 }
 
@@ -129,8 +140,10 @@ func (s *xesSource) read(yield func(Case) bool) (n int, err error) {
 	}
 	for others := 0; ; {
 		if n > 0 && s.log.opts.past(n) {
+			s.log.cutShort = true
 			return -1, nil
 		}
+		s.within = Misplaced
 		if token, err = s.next(); err != nil {
 			return n, err
 		}
@@ -139,8 +152,8 @@ func (s *xesSource) read(yield func(Case) bool) (n int, err error) {
 		}
 		switch string(s.scan.name) {
 		case "trace":
-			n++
-			if !s.log.opts.wanted(n - 1) {
+			if n, s.within = n+1, ""; !s.log.opts.wanted(n - 1) {
+				s.within = NotSelected
 				err = s.skip()
 				break
 			}
@@ -198,7 +211,10 @@ func (s *xesSource) next() (xmlToken, error) {
 		if s.scan.depth() > maxDepth {
 			return 0, s.log.fail(s.scan.line, nil, fmt.Sprintf("elements are nested more than %d deep", maxDepth), "")
 		}
-		if s.idle++; string(s.scan.name) == "event" || string(s.scan.name) == "trace" {
+		if s.idle++; string(s.scan.name) == "event" {
+			s.idle = 0
+			s.countEvent()
+		} else if string(s.scan.name) == "trace" {
 			s.idle = 0
 		} else if s.idle > maxIdle {
 			return 0, s.log.fail(s.scan.line, nil, fmt.Sprintf("more than %d attributes follow each other", maxIdle), "")
@@ -212,6 +228,19 @@ func (s *xesSource) next() (xmlToken, error) {
 		return 0, s.log.fail(syntax.line, err, "cannot be read as XML", "")
 	}
 	return 0, s.log.fail(s.scan.line, err, "cannot be read as XML", "")
+}
+
+// countEvent counts the event that just began. Only those in the log itself and in its traces are read.
+func (s *xesSource) countEvent() {
+	s.log.counts.Read++
+	switch depth := s.scan.depth(); {
+	case depth <= 2, depth == 3 && s.within == "":
+	case s.within == NotSelected:
+		s.log.counts.pass(NotSelected, 1, s.scan.line)
+	default:
+		s.log.counts.pass(Misplaced, 1, s.scan.line)
+		s.log.notes.count("1 event was passed over: it stands within another element than a trace", "%d events were passed over: they stand within other elements than traces", s.scan.line)
+	}
 }
 
 // skip reads to the end of the element that just began.
@@ -247,7 +276,7 @@ func (s *xesSource) trace(n int) error {
 				return err
 			}
 			if events++; events == 1 {
-				inEvent, _ = s.values.get(s.caseAt)
+				inEvent = s.caseOfEvent(false)
 			}
 			if err := s.keep(line); err != nil {
 				return err
@@ -262,7 +291,18 @@ func (s *xesSource) trace(n int) error {
 			return err
 		}
 	}
+	return s.endTrace(n, line, inEvent)
+}
+
+// endTrace finds the case of the n-th trace, and holds it. inEvent is the case that its first event names.
+func (s *xesSource) endTrace(n, line int, inEvent string) error {
 	id, ok := s.own.get(0)
+	if more := len(s.log.opts.MoreCase); id != "" && more > 0 {
+		var lacking string
+		if id, lacking = s.own.key(id, len(s.own.wanted)-more, more); lacking != "" {
+			return &MissingColumnError{File: s.log.name, Line: line, Role: "case", Column: lacking, Have: s.own.keys()}
+		}
+	}
 	switch {
 	case id != "" || ok && s.namedCase:
 	case inEvent != "":
@@ -274,6 +314,7 @@ func (s *xesSource) trace(n int) error {
 		s.unnamed.add(line)
 	}
 	if !s.traceFits() {
+		s.log.counts.pass(ByWhere, int(s.events.n)+len(s.begins), line)
 		return nil
 	}
 	return s.hold(id, line)
@@ -282,7 +323,7 @@ func (s *xesSource) trace(n int) error {
 // traceFits reports whether the current trace has the values of Options.Where.
 func (s *xesSource) traceFits() bool {
 	for i, m := range s.log.opts.Where {
-		if value, _ := s.own.get(1 + len(s.log.opts.Meta) + i); value != m.Value && strings.HasPrefix(m.Column, "case:") {
+		if value, _ := s.own.get(1 + len(s.log.opts.Meta) + i); (value == m.Value) == m.Not && strings.HasPrefix(m.Column, "case:") {
 			return false
 		}
 	}

@@ -16,7 +16,9 @@ type xesEvent struct {
 	nsec            uint32
 	line            uint32
 	activity, state uint32
-	data            rules.Data
+	// from is the old state, as nameTable.oldState returns it.
+	from uint32
+	data rules.Data
 }
 
 // time returns the time of the event; it is zero if there is none.
@@ -42,10 +44,10 @@ type xesEvents struct {
 	activity xesActivity
 	// values are the attributes of the last event, and these are the places of some of them. An event outside
 	// traces names its case at caseAt, or behind it.
-	values                          xesValues
-	timeAt, stateAt, lifeAt, caseAt int
-	// whereAt is the place of the first attribute of Options.Where, and dataAt that of Options.Data.
-	whereAt, dataAt int
+	values                                  xesValues
+	timeAt, stateAt, fromAt, lifeAt, caseAt int
+	// whereAt is the place of the first attribute of Options.Where, dataAt that of Options.Data, and moreCaseAt that of Options.MoreCase.
+	whereAt, dataAt, moreCaseAt int
 	// dataSpent is what the data of the events that were not returned yet takes of the budget.
 	dataSpent int64
 
@@ -55,6 +57,7 @@ type xesEvents struct {
 	// total counts the events, untimed those without a time, and backwards those that are earlier than the event before them.
 	total              int
 	untimed, backwards tallied
+	zones              zoneMix
 }
 
 // tallied counts occurrences, and has the line of the first one.
@@ -71,6 +74,11 @@ func (x *xesEvents) prepare() {
 	keys := x.activity.keys()
 	x.timeAt, x.lifeAt, x.caseAt, x.stateAt = len(keys), len(keys)+1, len(keys)+2, len(keys)+4
 	keys = append(keys, x.cols.Timestamp, DefaultLifecycle, "case:"+x.cols.Case, x.cols.Case, x.cols.State)
+	x.fromAt, keys = len(keys), append(keys, x.cols.FromState)
+	x.moreCaseAt = len(keys)
+	for _, name := range x.log.opts.MoreCase {
+		keys = append(keys, "case:"+strings.TrimPrefix(name, "case:"))
+	}
 	x.whereAt = len(keys)
 	for _, m := range x.log.opts.Where {
 		keys = append(keys, m.Column)
@@ -87,11 +95,24 @@ func (x *xesEvents) fits() bool {
 	for i, m := range x.log.opts.Where {
 		value, has := x.values.bytes(x.whereAt + i)
 		// What belongs to the case stands in the trace, or in an event outside traces.
-		if string(value) != m.Value && (has || !strings.HasPrefix(m.Column, "case:")) {
+		if (string(value) == m.Value) == m.Not && (has || !strings.HasPrefix(m.Column, "case:")) {
 			return false
 		}
 	}
 	return true
+}
+
+// caseOfEvent returns the case that the event which was read last names, or nothing. With bare, the attribute may lack the
+// prefix "case:".
+func (x *xesEvents) caseOfEvent(bare bool) string {
+	id, _ := x.values.get(x.caseAt)
+	if id == "" && bare {
+		id, _ = x.values.get(x.caseAt + 1)
+	}
+	if id != "" {
+		id, _ = x.values.key(id, x.moreCaseAt, len(x.log.opts.MoreCase))
+	}
+	return id
 }
 
 // startCase forgets the events of the case before.
@@ -129,6 +150,7 @@ func (x *xesEvents) keep(line int) error {
 		return l.fail(line, nil, fmt.Sprintf("the trace has more than %d events", maxCaseEvents), "")
 	}
 	if !x.fits() {
+		l.counts.pass(ByWhere, 1, line)
 		return nil
 	}
 	activity, absent := x.activity.of(&x.values)
@@ -167,6 +189,7 @@ func (x *xesEvents) keep(line int) error {
 	}
 	transition, _ := x.values.bytes(x.lifeAt)
 	if !x.life.keep(e.activity, string(transition)) {
+		l.counts.pass(ByLifecycle, 1, line)
 		return nil
 	}
 	if x.events.n > 0 {
@@ -181,8 +204,13 @@ func (x *xesEvents) keep(line int) error {
 	return x.add(e)
 }
 
-// add adds the event that was read last to the current case, with its data.
-func (x *xesEvents) add(e xesEvent) error {
+// add adds the event that was read last to the current case, with its old state and its data.
+func (x *xesEvents) add(e xesEvent) (err error) {
+	if from, has := x.values.get(x.fromAt); has {
+		if e.from, err = x.names.oldState(x.cols.FromState, clean(from), int(e.line)); err != nil {
+			return err
+		}
+	}
 	if len(x.log.opts.Data) > 0 {
 		data, err := x.log.data(int(e.line), func(i int) string {
 			text, _ := x.values.get(x.dataAt + i)
@@ -216,7 +244,7 @@ func (x *xesEvents) setTime(e *xesEvent) error {
 		return nil
 	}
 	t, err := x.clock.parse(string(value))
-	if err != nil && cleanTime(string(value)) == "" {
+	if err != nil && cleanTime(string(value)) == "" || err == nil && isEndOfTime(t.Unix()) {
 		x.untimed.add(int(e.line))
 		return nil
 	}
@@ -224,6 +252,7 @@ func (x *xesEvents) setTime(e *xesEvent) error {
 		return x.log.fail(int(e.line), err, x.cols.Timestamp, "")
 	}
 	x.log.sawTime(t)
+	x.zones.see(x.clock.last, int(e.line))
 	e.sec, e.nsec = t.Unix(), uint32(t.Nanosecond())+1
 	return nil
 }
@@ -240,7 +269,7 @@ func (x *xesEvents) list(id string) []Event {
 	out := make([]Event, x.events.n)
 	for i := range out {
 		e := x.events.at(uint32(i))
-		out[i] = Event{Case: id, Activity: x.names.all[e.activity], State: x.names.all[e.state], Time: e.time(), Line: int(e.line), Data: e.data}
+		out[i] = Event{Case: id, Activity: x.names.all[e.activity], State: x.names.all[e.state], From: x.names.oldStateName(e.from), Time: e.time(), Line: int(e.line), Data: e.data}
 	}
 	return out
 }
@@ -256,6 +285,7 @@ func (x *xesEvents) note() {
 	if n := x.backwards; n.n > 0 {
 		say("%s earlier than the event before (first in line %d): the order of the file counts, as XES wants it", plural(n.n, "event is", "events are"), n.line)
 	}
+	x.zones.note(&x.log.notes, x.clock.zone)
 	x.life.note(&x.log.notes)
 	if x.cols.State == "" {
 		x.names.noteCapitals()

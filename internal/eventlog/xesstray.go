@@ -29,11 +29,9 @@ func (s *xesSource) stray() error {
 	if err != nil {
 		return err
 	}
-	name, _ := s.values.bytes(s.caseAt)
-	if len(name) == 0 && s.namedCase {
-		name, _ = s.values.bytes(s.caseAt + 1)
-	}
-	if len(name) == 0 {
+	name := s.caseOfEvent(s.namedCase)
+	if name == "" {
+		s.log.counts.pass(NoCase, 1, line)
 		if s.strays.nameless.add(line); s.strays.nameless.n > maxCaseEvents {
 			return s.log.fail(line, nil, fmt.Sprintf("more than %d events are outside of traces and do not name their case", maxCaseEvents), "")
 		}
@@ -42,12 +40,12 @@ func (s *xesSource) stray() error {
 	if s.strays.n++; s.strays.n > maxCaseEvents {
 		return s.log.fail(line, nil, fmt.Sprintf("more than %d events are outside of traces", maxCaseEvents), "write the log with a <trace> for each case")
 	}
-	c := s.strays.cases[string(name)]
+	c := s.strays.cases[name]
 	if c == nil {
 		if s.strays.cases == nil {
 			s.strays.cases = make(map[string]*strayCase)
 		}
-		c = &strayCase{id: string(name), line: line}
+		c = &strayCase{id: name, line: line}
 		s.strays.cases[c.id] = c
 		s.strays.order = append(s.strays.order, c)
 	}
@@ -102,10 +100,15 @@ func (s *xesSource) yieldStrays(n int, yield func(Case) bool) error {
 			for _, e := range stray.events {
 				s.strays.late.add(int(e.line))
 			}
+			for _, b := range stray.begins {
+				s.strays.late.add(b.Line)
+			}
+			s.log.counts.pass(Misplaced, len(stray.events)+len(stray.begins), stray.line)
 			continue
 		}
 		n++
 		if !s.log.opts.wanted(n - 1) {
+			s.log.counts.pass(NotSelected, len(stray.events)+len(stray.begins), stray.line)
 			continue
 		}
 		s.load(stray)

@@ -73,3 +73,16 @@ func (v *xesValues) keys() []string {
 	}
 	return strings.Split(string(bytes.Clone(v.all[1:])), "\x00")
 }
+
+// key returns the identifier of a case that first and n values from a place on make up, or the key of one that is missing.
+func (v *xesValues) key(first string, from, n int) (id, lacking string) {
+	parts := []string{first}
+	for i := from; i < from+n; i++ {
+		part, _ := v.get(i)
+		if part == "" {
+			return "", v.wanted[i]
+		}
+		parts = append(parts, part)
+	}
+	return joinKey(parts), ""
+}

@@ -227,6 +227,29 @@ func (s *xmlScanner) whole(parse func(text []byte) (int, error)) error {
 	}
 }
 
+// attr returns the value of an attribute of the element that began last, or nil.
+func (s *xmlScanner) attr(name string) []byte {
+	for _, a := range s.attrs {
+		if string(a.name) == name {
+			return a.value
+		}
+	}
+	return nil
+}
+
+// text returns the first bytes of the text in the element that began last, as they are written. It consumes nothing, but the
+// name and the attributes are no longer valid.
+func (s *xmlScanner) text() []byte {
+	if s.selfClosed {
+		return nil
+	}
+	const most = 64
+	for s.end-s.pos < most && s.fill() {
+	}
+	text, _, _ := bytes.Cut(s.buf[s.pos:min(s.end, s.pos+most)], []byte("<"))
+	return text
+}
+
 // push notes an element that began.
 func (s *xmlScanner) push(name []byte) {
 	s.opens = append(s.opens, len(s.open))

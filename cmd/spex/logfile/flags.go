@@ -15,8 +15,9 @@ import (
 
 // Help explains how logs are read, for the help of each command that reads them.
 const Help = `
-A log is CSV, an .xlsx workbook or XES, also compressed with gzip or in a ZIP archive; - is
-standard input. The columns are found by their usual names; --case, --activity and
+A log is CSV, JSON Lines, a JSON array, an .xlsx workbook or XES, also compressed with gzip
+or in a ZIP archive; - is standard input. In JSON, a column is a dotted path such as
+order.id. The columns are found by their usual names; --case, --activity and
 --timestamp name others. How dates are written follows from the whole column. If no row
 shows whether the day or the month comes first, --time-format says it: d is the day, M the
 month, yyyy the year, H the hour (h with a for AM and PM), m the minute, s the second, S
@@ -35,11 +36,14 @@ type Flags struct {
 	format              string
 	encoding            string
 	sheet               string
+	cases               []string
 	activities          []string
 	timestamps          []string
 	timeFormat          string
 	timeZone            string
 	delimiter           string
+	quotes              string
+	escapes, skipBad    bool
 	columns             eventlog.Columns
 	lifecycle           string
 	from, to            string
@@ -56,20 +60,25 @@ type Flags struct {
 // Register adds the flags to a command.
 func (f *Flags) Register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.format, "format", "auto", "`format` of a log whose name and content do not show it: auto, csv or xes")
+	fs.StringVar(&f.format, "format", "auto", "`format` of a log whose name and content do not show it: auto, csv, json or xes")
 	fs.StringVar(&f.delimiter, "delimiter", "", `delimiter of a CSV log, "\t" for a tab (default: detected)`)
+	fs.StringVar(&f.quotes, "quotes", "auto", "`meaning` of double quotes in a CSV log: double if they enclose fields, none if they are text, or auto")
+	fs.BoolVar(&f.escapes, "escapes", false, "a backslash in a CSV log escapes the next character, as in the text exports of PostgreSQL and MySQL")
+	fs.BoolVar(&f.skipBad, "skip-bad-lines", false, "pass over lines with a wrong number of fields, and lines that are not JSON, and count them")
 	fs.StringVar(&f.encoding, "encoding", "", "`name` of the encoding, such as windows-1250 or shift_jis (default: detected)")
 	fs.StringVar(&f.sheet, "sheet", "", "`name` or number of the sheet of an .xlsx workbook (default: the first one with the columns)")
-	fs.StringVar(&f.columns.Case, "case", "", "`column` of the case (default: found by its name; XES: concept:name of the trace)")
+	fs.StringArrayVar(&f.cases, "case", nil, "`column` of the case (default: found by its name; XES: concept:name of the trace); repeat it if several columns make up the key")
 	fs.StringArrayVar(&f.activities, "activity", nil, "`column` of the activity (default: found by its name; XES: concept:name); repeat it if several columns make up the activity; XES: also the name of a classifier")
-	fs.StringArrayVar(&f.timestamps, "timestamp", nil, "`column` of the time (default: found by its name; XES: time:timestamp); repeat it if the time of day has its own column")
+	fs.StringArrayVar(&f.timestamps, "timestamp", nil, "`column` of the time (default: found by its name; XES: time:timestamp); repeat it if the time of day has its own column; none reads a table without times")
 	fs.StringVar(&f.timeFormat, "time-format", "", "`form` of the times, such as dd/MM/yyyy or yyyyMMddHH (default: detected)")
 	fs.StringVar(&f.timeZone, "time-zone", "", "`zone` of times that name none, such as Europe/Berlin or +01:00 (default UTC)")
 	fs.StringVar(&f.columns.State, "state", "", "`column` of the state after the step (default: the activity)")
+	fs.StringVar(&f.columns.FromState, "from-state", "", "`column` of the state before the step, or none (default: found beside the state, as from_status is beside to_status)")
+	fs.StringVar(&f.columns.Sequence, "sequence", "", "`column` that puts the events of a case in order, such as a serial id (default: the times, then the order of the file)")
 	fs.StringVar(&f.lifecycle, "lifecycle", "", "`which` events to read if the log has the start and the end of activities: complete, start or all (default all)")
 	fs.StringVar(&f.from, "from", "", "only cases that begin at this `time` or later")
 	fs.StringVar(&f.to, "to", "", "only cases that begin before this `time`")
-	fs.StringArrayVar(&f.where, "where", nil, "only events in which a column has a value, as `column=value`; repeatable; XES: also an attribute of the trace, as case:name=value")
+	fs.StringArrayVar(&f.where, "where", nil, "only events in which a column has a value, as `column=value`, or another one, as column!=value; repeatable; XES: also an attribute of the trace, as case:name=value")
 	fs.IntVar(&f.skipCases, "skip-cases", 0, "skip this many cases at the beginning of the log")
 	fs.IntVar(&f.maxCases, "max-cases", 0, "use at most this many cases; 0 means all")
 }
@@ -110,19 +119,21 @@ func (f *Flags) Open(a *cli.App, path string) (*eventlog.Log, error) {
 	switch format {
 	case "auto":
 		format = eventlog.Auto
-	case eventlog.Auto, eventlog.CSV, eventlog.XES:
+	case eventlog.Auto, eventlog.CSV, eventlog.JSON, eventlog.XES:
 	default:
-		return nil, cli.Usagef("--format %q: must be auto, csv or xes", f.format)
+		return nil, cli.Usagef("--format %q: must be auto, csv, json or xes", f.format)
 	}
 	opts := eventlog.Options{
-		Format:    format,
-		Delimiter: delimiter,
-		Encoding:  f.encoding,
-		Sheet:     f.sheet,
-		Columns:   f.columns,
-		SkipCases: f.skipCases,
-		MaxCases:  f.maxCases,
-		Prefix:    f.Prefix,
+		Format:       format,
+		Delimiter:    delimiter,
+		Escapes:      f.escapes,
+		SkipBadLines: f.skipBad,
+		Encoding:     f.encoding,
+		Sheet:        f.sheet,
+		Columns:      f.columns,
+		SkipCases:    f.skipCases,
+		MaxCases:     f.maxCases,
+		Prefix:       f.Prefix,
 	}
 	if opts.Meta, err = namedColumns("--meta", f.Meta); err != nil {
 		return nil, err
@@ -133,11 +144,17 @@ func (f *Flags) Open(a *cli.App, path string) (*eventlog.Log, error) {
 	if opts.Lifecycle, err = eventlog.ParseLifecycle(f.lifecycle); err != nil {
 		return nil, cli.Usagef("--lifecycle: %v", err)
 	}
+	if opts.Quotes, err = eventlog.ParseQuotes(f.quotes); err != nil {
+		return nil, cli.Usagef("--quotes: %v", err)
+	}
 	if err := f.setTimes(&opts); err != nil {
 		return nil, err
 	}
 	if err := f.setSelection(&opts); err != nil {
 		return nil, err
+	}
+	if len(f.cases) > 0 {
+		opts.Columns.Case, opts.MoreCase = f.cases[0], f.cases[1:]
 	}
 	if len(f.activities) > 0 {
 		opts.Columns.Activity, opts.MoreActivity = f.activities[0], f.activities[1:]
@@ -201,10 +218,11 @@ func (f *Flags) setSelection(opts *eventlog.Options) (err error) {
 	}
 	for _, given := range f.where {
 		column, value, found := strings.Cut(given, "=")
+		column, not := strings.CutSuffix(column, "!")
 		if !found || column == "" {
-			return cli.Usagef("--where %q: give column=value", given)
+			return cli.Usagef("--where %q: give column=value or column!=value", given)
 		}
-		opts.Where = append(opts.Where, eventlog.Match{Column: column, Value: value})
+		opts.Where = append(opts.Where, eventlog.Match{Column: column, Value: value, Not: not})
 	}
 	return nil
 }

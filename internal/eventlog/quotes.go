@@ -1,0 +1,132 @@
+package eventlog
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+)
+
+// Quotes says what a double quote at the beginning of a field of CSV means.
+type Quotes string
+
+// The values of Options.Quotes.
+const (
+	// QuotesAuto is QuotesDouble, but looks out for stray quotes. With tabs as delimiters, they are text. With others,
+	// quotes that enclose events are an error. It is also the meaning of an empty value.
+	QuotesAuto Quotes = "auto"
+	// QuotesDouble means that it encloses the field, as in RFC 4180.
+	QuotesDouble Quotes = "double"
+	// QuotesNone means that it is text, as in the exports of databases with tabs.
+	QuotesNone Quotes = "none"
+)
+
+// ParseQuotes checks the name of a Quotes.
+func ParseQuotes(text string) (Quotes, error) {
+	switch q := Quotes(text); q {
+	case "", QuotesAuto, QuotesDouble, QuotesNone:
+		return q, nil
+	}
+	return "", fmt.Errorf("%q is not one of auto, double and none", text)
+}
+
+func (q Quotes) isAuto() bool { return q == "" || q == QuotesAuto }
+
+// hintQuotes says how to get past a quote that cannot be read.
+const hintQuotes = `write a double quote within a quoted field as "", or use --quotes none if no field of the file is quoted, or --escapes if it has \"`
+
+// hasStrayQuotes reports whether a line with tabs is a whole record only if its quotes are text. Databases write tabs
+// without quoting. A quoted field that goes on in the next line is not taken for that: two parts of a record cannot both
+// have all of its tabs.
+func (c *csvReader) hasStrayQuotes(line []byte) bool {
+	if c.comma != "\t" || !c.quotes.isAuto() || !c.isWhole(line) {
+		return false
+	}
+	stray := false
+	for field := range bytes.SplitSeq(line, []byte("\t")) {
+		field = bytes.Trim(field, " ")
+		if inner, begins := bytes.CutPrefix(field, []byte(`"`)); begins && !stray {
+			inner, ends := bytes.CutSuffix(inner, []byte(`"`))
+			stray = !ends || !c.escapes && bytes.Count(inner, []byte(`"`)) != 2*bytes.Count(inner, []byte(`""`))
+		}
+	}
+	if !stray || !c.endsInQuotes(line) {
+		return stray
+	}
+	ahead, _ := c.in.Peek(c.in.Size()) // an error comes again with the next read
+	next, _, _ := bytes.Cut(ahead, newline)
+	return len(ahead) == 0 || c.isWhole(next)
+}
+
+// isWhole reports whether a line has as many delimiters as the records before it.
+func (c *csvReader) isWhole(line []byte) bool {
+	return c.width > 1 && bytes.Count(line, []byte(c.comma)) == c.width-1
+}
+
+// endsInQuotes reports whether a line with tabs ends within a field that is well quoted so far.
+func (c *csvReader) endsInQuotes(line []byte) bool {
+	for {
+		line = bytes.TrimLeft(line, " ")
+		if inner, quoted := bytes.CutPrefix(line, []byte(`"`)); quoted {
+			for line = inner; quoted; line, quoted = bytes.CutPrefix(line, []byte(`"`)) {
+				if _, line, quoted = bytes.Cut(line, []byte(`"`)); !quoted {
+					return true
+				}
+			}
+			if line = bytes.TrimLeft(line, " "); len(line) > 0 && line[0] != '\t' {
+				return false
+			}
+		}
+		var more bool
+		if _, line, more = bytes.Cut(line, []byte("\t")); !more {
+			return false
+		}
+	}
+}
+
+// checkSpan examines a record of several lines. If those look like events, two stray quotes have made them one field.
+func (s *tableSource) checkSpan(r record) error {
+	t, isCSV := s.table.(*csvTable)
+	if !isCSV || !s.log.opts.Quotes.isAuto() {
+		return nil
+	}
+	comma := string(t.comma)
+	whole, events := 0, 0
+	for text := range strings.SplitSeq(strings.Join(r.cells, comma), "\n") {
+		row := strings.Split(text, comma)
+		if len(row) >= len(s.header) {
+			whole++
+		}
+		if len(row) <= s.lastNeeded() || s.key(row) == "" || s.activity(row) == "" {
+			continue
+		}
+		_, known := s.names.at[s.activity(row)]
+		if _, can, _ := s.times.scan(s.timestamp(row)); can != 0 || s.timeAt < 0 && (known || len(row) == len(s.header) && s.key(row) == s.key(r.cells)) {
+			events++
+		}
+	}
+	if events > 1 {
+		return s.log.fail(r.line, nil, fmt.Sprintf("a double quote is closed only in line %d, and the lines up to there look like events", r.line+r.more),
+			"--quotes none reads them as events, if no field of the file is quoted; --quotes double reads them as the text of one field")
+	}
+	if whole > 1 {
+		const hint = " lines with as many fields as the header: if these are events, --quotes none reads them"
+		s.log.notes.count("1 quoted field has"+hint, "%d quoted fields have"+hint, r.line)
+	}
+	return nil
+}
+
+// unescaped returns the character that a backslash and c stand for, in the exports of PostgreSQL and MySQL. \N is a missing
+// value, and stays.
+func unescaped(c byte) string {
+	switch c {
+	case 'n':
+		return "\n"
+	case 'r':
+		return "\r"
+	case 't':
+		return "\t"
+	case 'N':
+		return `\N`
+	}
+	return string([]byte{c})
+}
