@@ -51,13 +51,16 @@ func (r *Reader) Instance(req *spexv1.GetInstanceRequest, info *spexv1.ReadInfo)
 	if err != nil {
 		return nil, err
 	}
-	return &spexv1.GetInstanceResponse{Instance: r.whole(v), Read: info, Held: Held(v.Held), Lost: lostSteps(v.Lost)}, nil
+	return &spexv1.GetInstanceResponse{Instance: Instance(r.ID, v), Read: info, Held: Held(v.Held), Lost: lostSteps(v.Lost)}, nil
 }
 
-// whole describes an instance with its positions, which would make a list too long.
-func (r *Reader) whole(v *fsm.InstanceView) *spexv1.Instance {
+// maxListedPositions bounds the positions of an instance in a list.
+const maxListedPositions = 4
+
+// listed describes an instance for a list.
+func (r *Reader) listed(v *fsm.InstanceView) *spexv1.Instance {
 	m := Instance(r.ID, v)
-	m.Positions = v.Positions()
+	m.Positions = m.Positions[max(0, len(m.Positions)-maxListedPositions):]
 	return m
 }
 
@@ -74,7 +77,7 @@ func (r *Reader) History(req *spexv1.GetHistoryRequest, info *spexv1.ReadInfo, t
 	if err != nil {
 		return nil, err
 	}
-	resp := &spexv1.GetHistoryResponse{Instance: r.whole(v), FirstKeptSeq: v.FirstKept, Read: info}
+	resp := &spexv1.GetHistoryResponse{Instance: Instance(r.ID, v), FirstKeptSeq: v.FirstKept, Read: info}
 	next := v.FirstKept
 	if req.GetNewestFirst() {
 		next = v.Seq
@@ -166,7 +169,7 @@ func (r *Reader) List(ctx context.Context, req *spexv1.ListInstancesRequest, aft
 		Unevaluated: uint64(page.Unevaluated), UnevaluatedError: page.Problem,
 	}
 	for _, v := range page.Matched {
-		resp.Instances = append(resp.Instances, Instance(r.ID, v))
+		resp.Instances = append(resp.Instances, r.listed(v))
 	}
 	return resp, nil
 }
