@@ -1,0 +1,177 @@
+// Package kafka reads records from topics of Kafka for spex ingest: plain JSON, the changes that
+// Debezium writes, and CloudEvents.
+//
+// Copies of a mapping share the partitions as one consumer group, and commit an offset only when
+// Spex has stored all records before it. After a crash or a rebalance, records are read again, even
+// by two copies at once. That does no harm: each copy sends the records of a partition in their
+// order, and Spex drops those whose position an instance has passed.
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/spexio/spex/internal/ingest/source"
+)
+
+const (
+	// defaultPace is the pace of a reader outside tests.
+	defaultPace = 2 * time.Second
+	// requestTimeout limits a request to the brokers, and the wait for Spex before partitions are given up.
+	requestTimeout = 5 * time.Second
+)
+
+type reader struct {
+	config     Config
+	readOnly   bool
+	log        *slog.Logger
+	connection []kgo.Opt
+	open       opener
+	// pace is the pause between two commits, and between two looks at the topics and the lag. The
+	// other pauses follow from it.
+	pace time.Duration
+}
+
+// New checks the configuration, and reads the files and variables that it names. It does not
+// connect. The source is for one call of Read.
+func New(c Config, o source.Options) (source.Source, error) {
+	if err := c.check(); err != nil {
+		return nil, err
+	}
+	c.Topics = slices.Compact(slices.Sorted(slices.Values(c.Topics)))
+	c.Group = cmp.Or(c.Group, "spex-"+o.Name)
+	c.SessionTimeout = cmp.Or(c.SessionTimeout, defaultSessionTimeout)
+	open, err := newOpener(c, o.Log)
+	if err != nil {
+		return nil, err
+	}
+	opts, err := connection(c, o)
+	if err != nil {
+		return nil, err
+	}
+	return &reader{config: c, readOnly: o.ReadOnly, log: o.Log, connection: slices.Clip(opts), open: open, pace: defaultPace}, nil
+}
+
+// Read implements source.Source. A refusal by the brokers ends it only until reading has worked
+// once. Later it is an outage, since passwords, certificates and rights change while programs run.
+func (r *reader) Read(ctx context.Context, sink source.Sink) error {
+	probe, err := kgo.NewClient(append(r.connection, kgo.RequestRetries(len(r.config.Brokers)), kgo.MetadataMinAge(r.pace))...)
+	if err != nil {
+		return fmt.Errorf("make a client of Kafka: %w", err)
+	}
+	defer probe.Close()
+	cluster := &cluster{client: probe, names: r.config.Topics, log: r.log, known: map[string]topic{}}
+	health := &health{sink: sink, log: r.log}
+	for pause := r.pace / 2; ; pause = min(2*pause, 15*r.pace) {
+		err := r.attempt(ctx, cluster, health, sink)
+		var final finalError
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case errors.As(err, &final):
+			return final.error
+		case errors.Is(err, errTopicsChanged):
+			pause = r.pace / 2
+		case remedy(err) != "" && !health.hasWorked():
+			return withRemedy(err)
+		default:
+			if health.fail(err) {
+				pause = r.pace / 2
+			}
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// A finalError ends Read, where other errors end only a session.
+type finalError struct{ error }
+
+// attempt runs one session over the topics that exist. It always returns an error.
+func (r *reader) attempt(ctx context.Context, cluster *cluster, health *health, sink source.Sink) error {
+	topics, err := cluster.topics(ctx, health)
+	if r.readOnly && errors.Is(err, errNoTopic) {
+		return finalError{err}
+	}
+	if len(topics) == 0 || remedy(err) != "" && !health.hasWorked() {
+		return err
+	}
+	s := &session{reader: r, cluster: cluster, health: health, sink: sink, topics: topics}
+	err = s.run(ctx)
+	if r.readOnly && !errors.As(err, new(finalError)) {
+		return finalError{withRemedy(err)} // without commits, the next session would repeat every record
+	}
+	return err
+}
+
+// health reports the status to the sink. It outlives sessions, and is safe for concurrent use.
+type health struct {
+	sink source.Sink
+	log  *slog.Logger
+
+	// mu guards the fields below, and keeps reports in order.
+	mu     sync.Mutex
+	status source.Status
+	// failure is what ended the last session. It stands until another one has worked for a while.
+	failure error
+	worked  bool
+}
+
+// report replaces the status, except for its gaps.
+func (h *health) report(s source.Status) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.Gaps, s.Err = h.status.Gaps, withRemedy(cmp.Or(s.Err, h.failure))
+	h.status = s
+	h.sink.Report(s)
+}
+
+// fail reports the error that ended a session. It returns whether the outage begins with it.
+func (h *health) fail(err error) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	first := h.failure == nil
+	h.failure, h.status.Err, h.status.Standby = err, withRemedy(err), false
+	h.sink.Report(h.status)
+	return first
+}
+
+// works notes that a session does its work.
+func (h *health) works() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.failure, h.worked = nil, true
+}
+
+// fetched notes that the brokers have let this copy read.
+func (h *health) fetched() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.worked = true
+}
+
+func (h *health) hasWorked() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.worked
+}
+
+// gap logs and counts a loss of records.
+func (h *health) gap(cause string, attributes ...any) {
+	h.log.Error("gap: "+cause+"; an instance that missed a step may deviate at its next one", attributes...)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.status.Gaps++
+	h.sink.Report(h.status)
+}

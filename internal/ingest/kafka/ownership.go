@@ -1,0 +1,283 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// commitNote, followed by the id of the topic, is the metadata of a commit. Before Kafka 4.2 a commit
+// names its topic only by name, so it can land on the successor of a deleted topic.
+const commitNote = "spex topic "
+
+// A partition is one for as long as this copy owns it. If it is assigned again, it is another, so
+// that late marks cannot move it.
+type partition struct {
+	stream, place string
+	// Records before next are in the sink, those before stored are in Spex, and those before
+	// committed are confirmed to Kafka. Each is -1 until it is known.
+	next, stored, committed atomic.Int64
+}
+
+// ownership has the partitions of one session, and commits their offsets. It is safe for
+// concurrent use.
+type ownership struct {
+	group  string
+	topics map[string]topic
+	health *health
+	// changed gets a value when the partitions or the membership have changed.
+	changed chan struct{}
+	// committing is held for a commit, so that none is under way when partitions are given up.
+	committing sync.Mutex
+
+	// mu guards the fields below.
+	mu         sync.Mutex
+	partitions map[partitionID]*partition
+	// stale has the partitions whose commit was for a deleted topic.
+	stale  map[partitionID]bool
+	joined bool
+	// groupErr says why this copy is not in the group.
+	groupErr error
+	// settled is closed when the last mark has been called.
+	settled chan struct{}
+}
+
+func newOwnership(group string, topics map[string]topic, h *health) *ownership {
+	o := &ownership{group: group, topics: topics, health: h, changed: make(chan struct{}, 1),
+		partitions: map[partitionID]*partition{}, stale: map[partitionID]bool{}, settled: make(chan struct{})}
+	close(o.settled)
+	return o
+}
+
+// partition returns a partition, which this copy owns from now on.
+func (o *ownership) partition(id partitionID) *partition {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	p := o.partitions[id]
+	if p == nil {
+		p = &partition{
+			// The name is for people, and cut so that the stream has at most 64 bytes.
+			stream: fmt.Sprintf("%.30s/%s/%d", id.topic, o.topics[id.topic].id, id.number),
+			place:  fmt.Sprintf("topic %s, partition %d, offset ", id.topic, id.number),
+		}
+		p.begin(-1)
+		o.partitions[id] = p
+	}
+	return p
+}
+
+func (p *partition) begin(offset int64) {
+	p.next.Store(offset)
+	p.stored.Store(offset)
+	p.committed.Store(offset)
+}
+
+// takeAll takes every partition, for a session without a group.
+func (o *ownership) takeAll() {
+	for name, t := range o.topics {
+		for number := range int32(t.partitions) {
+			o.partition(partitionID{name, number})
+		}
+	}
+	o.setMembership(true, nil)
+}
+
+// assigned is called after each rebalance, with the partitions that are new to this copy. These are
+// taken only once their offsets are fetched.
+func (o *ownership) assigned(_ context.Context, _ *kgo.Client, added map[string][]int32) {
+	if len(added) == 0 {
+		o.setMembership(true, nil)
+	}
+}
+
+// fetched notes where the group has left off in newly assigned partitions.
+func (o *ownership) fetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
+	for _, group := range resp.Groups {
+		for _, t := range group.Topics {
+			for name, known := range o.topics { // newer brokers give only the id
+				if name == t.Topic || known.id == topicID(t.TopicID) {
+					o.resume(name, t.Partitions)
+				}
+			}
+		}
+	}
+	o.setMembership(true, nil)
+	return nil
+}
+
+func (o *ownership) resume(topic string, commits []kmsg.OffsetFetchResponseGroupTopicPartition) {
+	for _, commit := range commits {
+		id, offset := partitionID{topic, commit.Partition}, commit.Offset
+		if was, ours := strings.CutPrefix(orEmpty(commit.Metadata), commitNote); ours && was != o.topics[topic].id {
+			o.health.gap("the committed offset is of a deleted topic, and the partition is read from its start", "topic", topic, "partition", id.number)
+			offset = -1
+			o.mu.Lock()
+			o.stale[id] = true
+			o.mu.Unlock()
+		}
+		o.partition(id).begin(offset)
+	}
+}
+
+// adjust, which is called after fetched, replaces the stale offsets.
+func (o *ownership) adjust(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for id := range o.stale {
+		if _, ok := offsets[id.topic][id.number]; ok {
+			offsets[id.topic][id.number] = kgo.NewOffset().AtStart()
+		}
+	}
+	clear(o.stale)
+	return offsets, nil
+}
+
+// revoked gives Spex a moment to store what was read, and commits it, so that the next owner has
+// little to read again.
+func (o *ownership) revoked(ctx context.Context, client *kgo.Client, gone map[string][]int32) {
+	o.mu.Lock()
+	settled, owns := o.settled, len(o.partitions) > 0
+	o.mu.Unlock()
+	if len(gone) == 0 || !owns {
+		return
+	}
+	wait, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	select {
+	case <-settled:
+	case <-wait.Done():
+	}
+	_ = o.commit(ctx, client) // commits can fail in a rebalance: then the records are read again
+	o.lost(ctx, client, gone)
+}
+
+// lost forgets partitions.
+func (o *ownership) lost(_ context.Context, _ *kgo.Client, gone map[string][]int32) {
+	o.committing.Lock()
+	defer o.committing.Unlock()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for name, numbers := range gone {
+		for _, number := range numbers {
+			delete(o.partitions, partitionID{name, number})
+		}
+	}
+}
+
+func (o *ownership) dropAll() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	clear(o.partitions)
+}
+
+func (o *ownership) setMembership(joined bool, err error) {
+	o.mu.Lock()
+	o.joined, o.groupErr = joined, err
+	o.mu.Unlock()
+	select {
+	case o.changed <- struct{}{}:
+	default:
+	}
+}
+
+// membership returns whether this copy is in the group, its number of partitions, and what keeps it out.
+func (o *ownership) membership() (joined bool, partitions int, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.joined, len(o.partitions), o.groupErr
+}
+
+// mark returns the function to call when all that is in the sink now is stored.
+func (o *ownership) mark() func() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	read := map[*partition]int64{}
+	for _, p := range o.partitions {
+		if next := p.next.Load(); next >= 0 {
+			read[p] = next
+		}
+	}
+	settled := make(chan struct{})
+	o.settled = settled
+	return func() {
+		for p, next := range read {
+			p.stored.Store(next)
+		}
+		close(settled)
+	}
+}
+
+func (o *ownership) storedOffsets() map[partitionID]int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	stored := map[partitionID]int64{}
+	for id, p := range o.partitions {
+		stored[id] = p.stored.Load()
+	}
+	return stored
+}
+
+// commit confirms to Kafka what Spex has stored. A refusal because of a rebalance is no error.
+func (o *ownership) commit(ctx context.Context, client *kgo.Client) error {
+	o.committing.Lock()
+	defer o.committing.Unlock()
+	offsets, due := map[string]map[int32]kgo.EpochOffset{}, map[*partition]int64{}
+	o.mu.Lock()
+	for id, p := range o.partitions {
+		if stored := p.stored.Load(); stored != p.committed.Load() {
+			if offsets[id.topic] == nil {
+				offsets[id.topic] = map[int32]kgo.EpochOffset{}
+			}
+			offsets[id.topic][id.number], due[p] = kgo.EpochOffset{Epoch: -1, Offset: stored}, stored
+		}
+	}
+	o.mu.Unlock()
+	if len(due) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(kgo.PreCommitFnContext(ctx, o.annotate), requestTimeout)
+	defer cancel()
+	var err error
+	client.CommitOffsetsSync(ctx, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, failure error) {
+		if err = failure; err == nil {
+			err = firstRefusal(resp)
+		}
+	})
+	switch {
+	case err == nil:
+		for p, offset := range due {
+			p.committed.Store(offset)
+		}
+	case !errors.Is(err, kerr.RebalanceInProgress) && !errors.Is(err, kerr.IllegalGeneration) && !errors.Is(err, kerr.UnknownMemberID):
+		return fmt.Errorf("commit the offsets of the group %s: %w", o.group, err)
+	}
+	return nil
+}
+
+func (o *ownership) annotate(req *kmsg.OffsetCommitRequest) error {
+	for _, t := range req.Topics {
+		note := commitNote + o.topics[t.Topic].id
+		for i := range t.Partitions {
+			t.Partitions[i].Metadata = &note
+		}
+	}
+	return nil
+}
+
+func firstRefusal(resp *kmsg.OffsetCommitResponse) error {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 {
+				return kerr.ErrorForCode(p.ErrorCode)
+			}
+		}
+	}
+	return nil
+}
