@@ -1,6 +1,7 @@
 # Shortcuts, all optional: each prints and runs the commands that it stands for.
 .DEFAULT_GOAL := help
 TOOL := go tool -modfile=tools/go.mod
+HTTP := ../transport/httpapi
 
 .PHONY: help build test race e2e lint generate docs tidy demo ci release
 
@@ -29,8 +30,9 @@ lint: ## gofmt, go vet, staticcheck, buf lint
 	$(TOOL) staticcheck -tags e2e ./...
 	$(TOOL) buf lint
 
-generate: ## generate the protobuf code
+generate: ## generate the protobuf code and the descriptions of the HTTP API
 	$(TOOL) buf generate
+	$(TOOL) buf build -o - | go run -C tools ./openapi3 $(HTTP)/spex.swagger.json $(HTTP)/openapi.json $(HTTP)/spex.openapi3.json
 
 docs: ## generate the reference of the commands
 	go run ./cmd/spex docs docs/cli

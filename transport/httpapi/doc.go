@@ -6,5 +6,5 @@
 // A request becomes a call of the node's own gRPC server, over a connection that the caller of New
 // provides. So deadlines, authentication, limits, metrics and errors are the same as for gRPC
 // clients. This package adds only what HTTP needs: statuses, bounded bodies, protection from slow
-// peers, probes, and the description at /openapi.json.
+// peers, probes, and the descriptions at /openapi.json and /openapi3.json.
 package httpapi

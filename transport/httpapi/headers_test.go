@@ -42,7 +42,7 @@ func TestAcceptChoosesTheForm(t *testing.T) {
 // TestMethods: every path that answers GET answers HEAD, and a refused method learns which ones there are.
 func TestMethods(t *testing.T) {
 	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
-	for _, path := range []string{"/healthz", "/openapi.json", "/v1/namespaces/default/instances/a%2Fb:c", "/v1/reports:watch", "/v1/namespaces/default/reports:watch"} {
+	for _, path := range []string{"/healthz", "/openapi.json", "/openapi3.json", "/v1/namespaces/default/instances/a%2Fb:c", "/v1/reports:watch", "/v1/namespaces/default/reports:watch"} {
 		if a := h.do("HEAD", path, ""); a.status != http.StatusOK || len(a.body) > 0 || a.header.Get("Content-Type") == "" {
 			t.Errorf("HEAD %s: %d %v %s", path, a.status, a.header, a.body)
 		}

@@ -175,7 +175,7 @@ func TestCallersAreThoseOfGRPC(t *testing.T) {
 	if deadline <= 0 || deadline > 2*time.Second {
 		t.Errorf("the deadline is %v away, want at most 2 s", deadline)
 	}
-	for _, path := range []string{"/healthz", "/readyz", "/openapi.json"} {
+	for _, path := range []string{"/healthz", "/readyz", "/openapi.json", "/openapi3.json"} {
 		if a := h.do("GET", path, ""); a.status != http.StatusOK {
 			t.Errorf("%s needs a name: %d %s", path, a.status, a.body)
 		}

@@ -221,7 +221,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	dw := &deadlineWriter{ResponseWriter: w, timeout: a.cfg.WriteTimeout}
 	switch r.URL.Path {
-	case "/healthz", "/readyz", "/openapi.json":
+	case "/healthz", "/readyz", "/openapi.json", "/openapi3.json":
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			dw.Header().Set("Allow", "GET, HEAD")
 			a.handleRoutingError(r.Context(), a.mux, nil, dw, r, http.StatusMethodNotAllowed)
@@ -312,6 +312,9 @@ func (a *API) serveOwn(w http.ResponseWriter, r *http.Request) {
 	case "/openapi.json":
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(openAPI())
+	case "/openapi3.json":
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(openAPI3)
 	case "/healthz":
 		// This answer shows that the process runs. Problems of other nodes are no reason to restart
 		// it.

@@ -17,6 +17,11 @@ var generated []byte
 //go:embed openapi.json
 var handwritten []byte
 
+// openAPI3 is the description in OpenAPI 3.0, which tools/openapi3 makes from the two above.
+//
+//go:embed spex.openapi3.json
+var openAPI3 []byte
+
 // openAPI returns the description of all calls in OpenAPI 2.0: the generated description, in which
 // the handwritten one replaces some calls. Both are embedded in the program, so a mistake in them
 // already causes a panic in the tests.

@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"encoding/json"
+	"reflect"
 	"sort"
 	"strings"
 	"testing"
@@ -112,5 +113,37 @@ func TestDescriptionRefersToWhatItHas(t *testing.T) {
 		if strings.Join(want, " ") != strings.Join(have, " ") {
 			t.Errorf("openapi.json gives %s the fields %v, the schema %v", d.FullName(), have, want)
 		}
+	}
+}
+
+// TestBothVersionsDescribeTheSame: the description in OpenAPI 3 is stale until make generate has run.
+func TestBothVersionsDescribeTheSame(t *testing.T) {
+	type schemas map[string]struct {
+		Properties map[string]struct{}
+		Enum       []string
+	}
+	var v2, v3 struct {
+		OpenAPI     string
+		Paths       map[string]map[string]struct{ OperationID string }
+		Definitions schemas
+		Security    []map[string][]string
+		Components  struct {
+			Schemas         schemas
+			SecuritySchemes map[string]struct{ Type, Scheme string }
+		}
+	}
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
+	for path, doc := range map[string]any{"/openapi.json": &v2, "/openapi3.json": &v3} {
+		a := h.do("GET", path, "")
+		if err := json.Unmarshal(a.body, doc); err != nil || a.header.Get("Content-Type") != "application/json" {
+			t.Fatalf("%s: %d %v: %v", path, a.status, a.header, err)
+		}
+	}
+	if !reflect.DeepEqual(v2.Paths, v3.Paths) || !reflect.DeepEqual(v2.Definitions, v3.Components.Schemas) {
+		t.Error("the two descriptions have other calls or fields: run make generate")
+	}
+	bearer := v3.Components.SecuritySchemes["bearer"]
+	if !strings.HasPrefix(v3.OpenAPI, "3.") || bearer.Type != "http" || bearer.Scheme != "bearer" || len(v3.Security) == 0 || v3.Security[0]["bearer"] == nil {
+		t.Errorf("version %q, scheme %+v, required %v", v3.OpenAPI, bearer, v3.Security)
 	}
 }
