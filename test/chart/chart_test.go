@@ -50,6 +50,10 @@ func typeOf(kind string) any {
 	switch kind {
 	case "StatefulSet":
 		return &appsv1.StatefulSet{}
+	case "Deployment":
+		return &appsv1.Deployment{}
+	case "PodMonitor":
+		return &monitoringv1.PodMonitor{}
 	case "Service":
 		return &corev1.Service{}
 	case "ConfigMap":
@@ -145,7 +149,7 @@ func TestDocumentsFitTheirTypes(t *testing.T) {
 			seen[kind] = true
 		}
 	}
-	if len(seen) != 12 {
+	if len(seen) != 14 {
 		t.Errorf("the files of ci/ render only the kinds %v", seen)
 	}
 }

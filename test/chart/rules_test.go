@@ -190,7 +190,7 @@ func TestRunbookHasEachAlert(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range shippedRules(t) {
+	for _, r := range append(shippedRules(t), ingestRules(t)...) {
 		if !strings.Contains(string(page), "| `"+r.Alert+"` | "+r.Labels["severity"]+" |") {
 			t.Errorf("docs/monitoring.md does not have %s as %s", r.Alert, r.Labels["severity"])
 		}

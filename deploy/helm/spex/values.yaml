@@ -106,9 +106,20 @@ backup:
   iam: false # let the role of the service account give the credentials
   activeDeadlineSeconds: 7200 # a job that takes longer is ended, so that the next one can begin
 
+# A Deployment of 'spex ingest' for each entry, see docs/kubernetes.md.
+#   mapping      the mapping as YAML, or as the text of its file. It goes into a ConfigMap, and its name into the Deployment's
+#   replicas     1 by default; further copies stand by, or share the partitions of Kafka
+#   namespace    the namespace in Spex
+#   tokenSecret  a secret whose key 'tokens' has a token with the role writer; required if there are admin tokens
+#   resources    by default 100m of a processor and 128Mi, with a limit of 1Gi
+#   extraArgs    further flags of the command
+# and, as under jobs: extraEnv, extraVolumes, extraVolumeMounts, podAnnotations, podLabels, nodeSelector and tolerations;
+# also extraEnvFrom.
+ingest: []
+
 # Port 7390 always has metrics. These objects need the Prometheus operator, and Grafana's sidecar.
 metrics:
-  serviceMonitor: false
+  serviceMonitor: false # also a PodMonitor for ingest
   rules: false
   dashboard: false
   labels: {} # by which your Prometheus selects monitors and rules

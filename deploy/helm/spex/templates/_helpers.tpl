@@ -42,7 +42,8 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end }}
 
 {{- /* What a pod needs that calls the cluster: its address and, with TLS and tokens, how to trust and who it is. It has the
-admin tokens, unless the caller adds a tokenSecret to the context. With optionalSecrets it starts before they exist. */ -}}
+admin tokens, unless the caller adds a tokenSecret to the context. With optionalSecrets it starts before they exist, and with onlyCA it
+gets no key from the secret of the authority. */ -}}
 {{- define "spex.tokenSecret" -}}
 {{- .tokenSecret | default .Values.auth.adminTokenSecret }}
 {{- end }}
@@ -74,7 +75,7 @@ admin tokens, unless the caller adds a tokenSecret to the context. With optional
 {{- define "spex.clientVolumes" -}}
 {{- with include "spex.caSecret" . }}
 - name: ca
-  secret: {secretName: {{ . }}{{ if $.optionalSecrets }}, optional: true{{ end }}}
+  secret: {secretName: {{ . }}{{ if $.optionalSecrets }}, optional: true{{ end }}{{ if $.onlyCA }}, items: [{key: ca.crt, path: ca.crt}]{{ end }}}
 {{- end }}
 {{- with include "spex.tokenSecret" . }}
 - name: tokens

@@ -13,7 +13,7 @@ spec:
       {{- with .Values.networkPolicy.clients }}
       from:
         {{- toYaml . | nindent 8 }}
-        - podSelector: # the servers, and the jobs of this chart
+        - podSelector: # the servers, and the other pods of this chart
             matchLabels: {app.kubernetes.io/instance: {{ $.Release.Name }}}
       {{- end }}
     - ports: [{port: metrics}]

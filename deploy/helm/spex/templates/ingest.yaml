@@ -1,0 +1,155 @@
+{{- $selector := include "spex.selector" . | replace "name: spex" "name: spex-ingest" }}
+{{- $taken := dict }}
+{{- range $i, $ingest := .Values.ingest }}
+{{- $text := kindIs "string" .mapping | ternary .mapping (toYaml .mapping) }}
+{{- $parsed := fromYaml $text }}
+{{- with $parsed.Error }}{{ fail (printf "ingest[%d].mapping is not YAML: %s" $i .) }}{{ end }}
+{{- $mapping := $parsed.name | default "" | toString }}
+{{- if not (regexMatch "^[a-z0-9]([-_a-z0-9]{0,46}[a-z0-9])?$" $mapping) }}
+{{- fail (printf "ingest[%d].mapping needs a name of up to 48 of a-z, 0-9, _ and -, that begins and ends with a letter or digit" $i) }}
+{{- end }}
+{{- $name := printf "%s-ingest-%s" (include "spex.fullname" $) (replace "_" "-" $mapping) }}
+{{- if hasKey $taken $name }}{{ fail (printf "ingest[%d]: another mapping is also named %s" $i $mapping) }}{{ end }}
+{{- $_ := set $taken $name true }}
+{{- if and $.Values.auth.adminTokenSecret (not .tokenSecret) }}
+{{- fail (printf "ingest[%d].tokenSecret: name a secret whose key 'tokens' has a token with the role writer" $i) }}
+{{- end }}
+{{- $client := dict "Values" $.Values "Chart" $.Chart "Release" $.Release "tokenSecret" .tokenSecret "onlyCA" true }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: {{- include "spex.labels" $ | nindent 4 }}
+data:
+  mapping.yaml: {{ toJson $text }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  labels: {{- include "spex.labels" $ | nindent 4 }}
+spec:
+  replicas: {{ dig "replicas" 1 . | int }}
+  selector:
+    matchLabels:
+      {{- $selector | nindent 6 }}
+      spex/mapping: {{ quote $mapping }}
+  template:
+    metadata:
+      labels:
+        {{- $selector | nindent 8 }}
+        spex/mapping: {{ quote $mapping }}
+        {{- with .podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations:
+        spex/mapping-sum: {{ sha256sum $text | quote }}
+        {{- with .podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      serviceAccountName: {{ include "spex.fullname" $ }}
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext: {{- include "spex.podSecurityContext" $ | nindent 8 }}
+      {{- with $.Values.imagePullSecrets }}
+      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .nodeSelector }}
+      nodeSelector: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .tolerations }}
+      tolerations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      containers:
+        - name: ingest
+          image: {{ include "spex.image" $ }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          args: {{ concat (list "ingest" "/etc/spex/mapping/mapping.yaml" "--metrics-listen" ":7390") (.extraArgs | default list) | toJson }}
+          env:
+            {{- include "spex.clientEnv" $client | nindent 12 }}
+            {{- with .namespace }}
+            - {name: SPEX_NAMESPACE, value: {{ quote . }}}
+            {{- end }}
+            {{- with .extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          {{- with .extraEnvFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
+          ports: [{name: metrics, containerPort: 7390}]
+          # A restart does not help while Spex or the source is away: that only makes the pod not ready.
+          livenessProbe:
+            httpGet: {path: /healthz, port: metrics}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 5
+            timeoutSeconds: 2
+          {{- with .resources }}
+          resources: {{- toYaml . | nindent 12 }}
+          {{- else }}
+          resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 1Gi}}
+          {{- end }}
+          securityContext: {{- include "spex.securityContext" $ | nindent 12 }}
+          volumeMounts:
+            - {name: mapping, mountPath: /etc/spex/mapping, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+            {{- include "spex.clientMounts" $client | nindent 12 }}
+            {{- with .extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        - name: mapping
+          configMap: {name: {{ $name }}}
+        - name: tmp # for large transactions of PostgreSQL
+          emptyDir: {}
+        {{- include "spex.clientVolumes" $client | nindent 8 }}
+        {{- with .extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+{{- end }}
+{{- if and .Values.ingest .Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "spex.fullname" . }}-ingest
+  labels: {{- include "spex.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- $selector | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: metrics}]
+{{- end }}
+{{- if and .Values.ingest .Values.metrics.serviceMonitor }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ include "spex.fullname" . }}-ingest
+  labels:
+    {{- include "spex.labels" . | nindent 4 }}
+    {{- with .Values.metrics.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector:
+    matchLabels: {{- $selector | nindent 6 }}
+  podMetricsEndpoints:
+    - port: metrics
+      interval: 15s
+      relabelings:
+        # The alerts and the dashboard of the servers take every job with "spex" in its name for a cluster.
+        - {targetLabel: job, replacement: ingest}
+        - {targetLabel: release, replacement: {{ quote .Release.Name }}}
+        - {targetLabel: ingest_mapping, sourceLabels: [__meta_kubernetes_pod_label_spex_mapping]}
+{{- end }}
+{{- if and .Values.ingest .Values.metrics.rules }}
+{{- $rules := .Files.Get "files/ingest_rules.yaml" }}
+{{- if .Values.metrics.serviceMonitor }}
+{{- $own := printf `release="%s", namespace="%s"` .Release.Name .Release.Namespace }}
+{{- $rules = regexReplaceAll `spex_ingest_[a-z_]+` $rules (printf "${0}{%s}" $own) | replace "(up{" (printf "(up{%s, " $own) }}
+{{- end }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "spex.fullname" . }}-ingest
+  labels:
+    {{- include "spex.labels" . | nindent 4 }}
+    {{- with .Values.metrics.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec: {{- $rules | nindent 2 }}
+{{- end }}
