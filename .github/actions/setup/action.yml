@@ -21,6 +21,7 @@ runs:
           ~/.cache/go-build
           ~/.cache/spex-ci
           ~/.cache/staticcheck
+          ~/.npm
           ~/go/pkg/mod
         key: ${{ inputs.cache }}-${{ steps.go.outputs.go-version }}-${{ hashFiles('**/go.sum', '.ci/compatible') }}
         restore-keys: ${{ inputs.cache }}-${{ steps.go.outputs.go-version }}-

@@ -22,8 +22,8 @@ type Config struct {
 	// Group is the consumer group. The default is "spex-" and the name of the mapping.
 	Group string `yaml:"group"`
 	// Since is the time of the first record to read from a partition for which the group has
-	// committed nothing. Zero means the oldest record.
-	Since time.Time `yaml:"since"`
+	// committed nothing: RFC 3339, or a date in UTC. Empty means the oldest record.
+	Since string `yaml:"since"`
 	// SessionTimeout is how long the partitions of a copy that died stay unread.
 	SessionTimeout time.Duration `yaml:"session_timeout"`
 	// TLS is nil for plain text.
@@ -84,4 +84,17 @@ func (c Config) check() error {
 		return fmt.Errorf("session_timeout %v is too short: most brokers want at least 6s", c.SessionTimeout)
 	}
 	return nil
+}
+
+// since returns the zero time for an empty Since.
+func (c Config) since() (time.Time, error) {
+	if c.Since == "" {
+		return time.Time{}, nil
+	}
+	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+		if t, err := time.Parse(layout, c.Since); err == nil && t.Unix() >= 0 {
+			return t, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf("since %q: give a date or a time from 1970 on, such as 2026-01-02 or 2026-01-02T15:04:05Z", c.Since)
 }

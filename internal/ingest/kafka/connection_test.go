@@ -37,6 +37,7 @@ func TestMistakesInTheConfiguration(t *testing.T) {
 		base + "envelope: avro":                                     "give json, debezium or cloudevents",
 		base + "types: {a: Date}":                                   "only for envelope: debezium",
 		base + "envelope: debezium, types: {a: Decimal}":            "give Decimal(SCALE), Date,",
+		base + "since: yesterday":                                   "such as 2026-01-02",
 		base + "session_timeout: 5ms":                               "too short",
 		base + "tls: {cert: a.pem}":                                 "both cert and key",
 		base + "tls: {ca: missing.pem}":                             "missing.pem",

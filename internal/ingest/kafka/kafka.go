@@ -31,6 +31,7 @@ const (
 
 type reader struct {
 	config     Config
+	since      time.Time
 	readOnly   bool
 	log        *slog.Logger
 	connection []kgo.Opt
@@ -49,6 +50,10 @@ func New(c Config, o source.Options) (source.Source, error) {
 	c.Topics = slices.Compact(slices.Sorted(slices.Values(c.Topics)))
 	c.Group = cmp.Or(c.Group, "spex-"+o.Name)
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, defaultSessionTimeout)
+	since, err := c.since()
+	if err != nil {
+		return nil, err
+	}
 	open, err := newOpener(c, o.Log)
 	if err != nil {
 		return nil, err
@@ -57,7 +62,7 @@ func New(c Config, o source.Options) (source.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &reader{config: c, readOnly: o.ReadOnly, log: o.Log, connection: slices.Clip(opts), open: open, pace: defaultPace}, nil
+	return &reader{config: c, since: since, readOnly: o.ReadOnly, log: o.Log, connection: slices.Clip(opts), open: open, pace: defaultPace}, nil
 }
 
 // Read implements source.Source. A refusal by the brokers ends it only until reading has worked

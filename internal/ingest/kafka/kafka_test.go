@@ -305,13 +305,14 @@ func TestTopicsAndPartitionsThatComeLater(t *testing.T) {
 func TestSince(t *testing.T) {
 	b := newBroker(t, 2)
 	config := b.config()
-	config.Since = time.Now().Add(-time.Hour).Truncate(time.Second)
+	since := time.Now().Add(-time.Hour).Truncate(time.Second)
+	config.Since = since.Format(time.RFC3339)
 	for i, r := range append(jobs(1, 1), jobs(0, 3)...) {
-		r.Timestamp = config.Since.Add(time.Duration(i-2) * time.Minute)
+		r.Timestamp = since.Add(time.Duration(i-2) * time.Minute)
 		b.produce(r)
 	}
 	c := prepare(t).spexAway(100).start(config, source.Options{})
-	if first := c.awaitOffsets(1, 2)[0]; !first.Time.Equal(config.Since) {
+	if first := c.awaitOffsets(1, 2)[0]; !first.Time.Equal(since) {
 		t.Errorf("the first record is from %v, want %v", first.Time, config.Since)
 	}
 	c.awaitStatus(source.Status{Lag: 2})

@@ -68,8 +68,8 @@ func (s *session) run(outer context.Context) error {
 
 func (s *session) options(life context.Context) []kgo.Opt {
 	start := kgo.NewOffset().AtStart()
-	if !s.config.Since.IsZero() {
-		start = kgo.NewOffset().AfterMilli(s.config.Since.UnixMilli())
+	if !s.since.IsZero() {
+		start = kgo.NewOffset().AfterMilli(s.since.UnixMilli())
 	}
 	opts := append(s.connection,
 		kgo.WithContext(life),

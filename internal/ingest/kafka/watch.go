@@ -82,8 +82,8 @@ func (s *session) lag(ctx context.Context) (int64, error) {
 	from, to := map[partitionID]int64{}, map[partitionID]int64{}
 	for id, offset := range stored {
 		from[id], to[id] = atStart, atEnd
-		if offset < 0 && !s.config.Since.IsZero() {
-			from[id] = s.config.Since.UnixMilli()
+		if offset < 0 && !s.since.IsZero() {
+			from[id] = s.since.UnixMilli()
 		}
 	}
 	starts, err := s.cluster.offsets(ctx, from)

@@ -2,6 +2,7 @@ package mapping
 
 import (
 	"github.com/spexio/spex/internal/ingest/jsonl"
+	"github.com/spexio/spex/internal/ingest/kafka"
 	"github.com/spexio/spex/internal/ingest/postgres"
 	"github.com/spexio/spex/internal/ingest/source"
 )
@@ -11,12 +12,15 @@ import (
 type Source struct {
 	JSONL    *jsonl.Config    `yaml:"jsonl"`
 	Postgres *postgres.Config `yaml:"postgres"`
+	Kafka    *kafka.Config    `yaml:"kafka"`
 }
 
 func (s Source) open(o source.Options) (source.Source, error) {
 	switch {
 	case s.Postgres != nil:
 		return postgres.New(*s.Postgres, o)
+	case s.Kafka != nil:
+		return kafka.New(*s.Kafka, o)
 	default:
 		return jsonl.New(*s.JSONL, o)
 	}
