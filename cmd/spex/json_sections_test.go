@@ -39,6 +39,8 @@ var jsonCommands = []jsonSection{
 		"Rules follow the steps. A violated one has the `conformance` `forbidden`, the `reason` `RULE_BROKEN` or `RULE_OVERDUE`, and its violations as `count`.\n" +
 		"One that was only unchecked has an empty `conformance` and the `reason` `RULE_UNCHECKED`. The fields about the last instance describe the last finding."},
 	{"watch", "main.watchJSON", "There is one for each report or gap, **on its own line**, written immediately."},
+	{"ingest", "main.ingestJSON", ""},
+	{"ingest --dry-run", "main.mappedStepJSON", "There is one for each step, **on its own line**, written immediately."},
 	{"log info", "main.logInfoJSON", ""},
 	{"replay", "main.replayJSON", ""},
 	{"ingest drop-slot", "main.droppedSlotsJSON", ""},

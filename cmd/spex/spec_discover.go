@@ -3,6 +3,7 @@ package main
 import (
 	"io"
 	"runtime/debug"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,9 +18,10 @@ import (
 func newSpecDiscoverCommand(a *cli.App) *cobra.Command {
 	var f logfile.Flags
 	var name, out string
+	var watch cli.Duration
 	cmd := &cobra.Command{
-		Use:   "discover LOG",
-		Short: "Derive a specification from an event log",
+		Use:   "discover LOG|MAPPING",
+		Short: "Derive a specification from an event log, or from a running system",
 		Long: `Derive a specification from an event log (CSV, .xlsx or XES) by the directly-follows
 relation: the state is the last activity, unless --state names a column, and each
 step that occurs in the log is a transition. With --state, an event __initialisation__
@@ -28,10 +30,16 @@ step is checked from the first one.
 
 The YAML goes to stdout, or to the file of --out. With -o json the specification is
 printed as by 'spex spec get -o json'.
-` + logfile.Help,
-		Example: "  spex spec discover orders.csv --name order --case order_id --activity status --timestamp at --out order.yaml",
-		Args:    cli.ExactArgs("LOG"),
-		RunE: func(_ *cobra.Command, args []string) error {
+` + discoverMappingHelp + logfile.Help,
+		Example: "  spex spec discover orders.csv --name order --case order_id --activity status --timestamp at --out order.yaml\n" +
+			"  spex spec discover jobs.yaml --for 10m --out job.yaml",
+		Args: cli.ExactArgs("LOG"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if isMapping(args[0]) {
+				return discoverByMapping(c, a, args[0], name, out, time.Duration(watch))
+			} else if watch > 0 {
+				return cli.Usagef("--for is for a mapping, whose name ends in .yaml")
+			}
 			if name == "" {
 				return cli.Usagef("--name is missing: name the specification")
 			}
@@ -42,7 +50,8 @@ printed as by 'spex spec get -o json'.
 		},
 	}
 	f.Register(cmd)
-	cmd.Flags().StringVar(&name, "name", "", "name of the specification (required)")
+	cmd.Flags().StringVar(&name, "name", "", "name of the specification (required for an event log)")
+	cmd.Flags().Var(&watch, "for", "how long to watch the source of a mapping (default 1m, or to the end of a file)")
 	cmd.Flags().StringVar(&out, "out", "", "write the YAML to this `file`")
 	return cmd
 }
@@ -67,6 +76,11 @@ func discoverSpec(a *cli.App, path, name, out string, f logfile.Flags) error {
 	if err != nil {
 		return err
 	}
+	return writeDiscovered(a, s, text, out)
+}
+
+// writeDiscovered writes a specification and its YAML as the flags say.
+func writeDiscovered(a *cli.App, s *spec.Specification, text []byte, out string) (err error) {
 	if out != "" {
 		if err := atomicfile.WriteFile(out, text, 0o644); err != nil {
 			return err

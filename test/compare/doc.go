@@ -5,6 +5,7 @@
 //
 //	go run ./test/compare
 //	go run ./test/compare --beside OLDER-SPEX --rows summary --duration 5s
+//	go run ./test/compare --etcd "" --rows jsonl --duration 5s
 //	go run ./test/compare --etcd "" --rows http --turns 1 --duration 10s --profiles prof && go tool pprof prof/Spex.http.*
 //
 // One cluster runs at a time, so that the idle work of the others does not count. Each starts with empty

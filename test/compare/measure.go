@@ -53,7 +53,11 @@ func (c *cluster) measure(ctx context.Context, rows []row, duration time.Duratio
 			f.idle, err = c.idle(ctx, max(duration, leastIdle))
 		} else {
 			saved := c.profile(ctx, fmt.Sprintf("%s.%s.turn%d", c.name, r.name, turn+1), duration)
-			f, err = c.load(ctx, r, duration)
+			if r.ingest == nil {
+				f, err = c.load(ctx, r, duration)
+			} else {
+				f, err = r.ingest(ctx, c, max(int(found[cell{r.plain, c.name}][turn].rate*duration.Seconds()), ingestInstances))
+			}
 			err = errors.Join(err, saved())
 		}
 		if err != nil {

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,6 +26,8 @@ type row struct {
 	needs string
 	// plain names the row with the same steps without data and rules. Only systems with rules run a row that has one.
 	plain string
+	// ingest measures 'spex ingest' in the place of 'spex bench', with as many steps as the row plain took.
+	ingest func(ctx context.Context, c *cluster, steps int) (figures, error)
 	// secure asks for a cluster with TLS and tokens.
 	secure bool
 	// summary is the figure for the first table; nil if the row is not in it.
@@ -50,6 +53,8 @@ func allRows() []row {
 		{name: "batch", title: "32 calls of 50 steps in flight", flags: batches, summary: &rate},
 		{name: "rules-batch", title: "32 calls of 50 steps, 3 fields and 2 rules", flags: batches + " --workload rules", needs: "--workload rules", plain: "batch"},
 		{name: "http-batch", title: "32 calls of 50 steps, HTTP", flags: batches + " --protocol http", needs: "--protocol"},
+		{name: "mode-batch", title: "the defaults of --mode batch", flags: "--mode batch"},
+		{name: "jsonl", title: "spex ingest, JSON Lines", needs: "spex ingest", plain: "mode-batch", ingest: ingestJSONL},
 	}
 }
 

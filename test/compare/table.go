@@ -93,7 +93,9 @@ func spread(values []float64, format func(float64) string) string {
 func (r results) value(c cell, col column) string {
 	var values []float64
 	for _, f := range r[c] {
-		values = append(values, col.of(f))
+		if v := col.of(f); v > 0 || f.rate == 0 { // ingest has no latencies
+			values = append(values, v)
+		}
 	}
 	return spread(values, col.format)
 }
@@ -102,7 +104,7 @@ func (r results) value(c cell, col column) string {
 func (r results) ratio(a, b cell, col column) string {
 	var values []float64
 	for turn, f := range r[a] {
-		if divisor := col.of(r[b][turn]); divisor > 0 {
+		if divisor := col.of(r[b][turn]); divisor > 0 && col.of(f) > 0 {
 			values = append(values, col.of(f)/divisor)
 		}
 	}
@@ -156,7 +158,11 @@ func (r results) details(rows []row, systems []*system) (lines [][]string) {
 			add(title, s.name, func(col column) string { return r.value(c, col) })
 			title = "" // in the first line of the load only
 			if plain := (cell{row.plain, s.name}); r[plain] != nil {
-				add("", "*with rules / plain*", func(col column) string { return "*" + r.ratio(c, plain, col) + "*" })
+				label := "*with rules / plain*"
+				if row.ingest != nil {
+					label = "*ingest / --mode batch*"
+				}
+				add("", label, func(col column) string { return "*" + r.ratio(c, plain, col) + "*" })
 			}
 			if c != first && r[first] != nil {
 				add("", "*"+first.system+" / "+s.name+"*", func(col column) string { return "*" + r.ratio(first, c, col) + "*" })

@@ -33,7 +33,10 @@ type entry struct {
 type logFile struct {
 	entry
 	*os.File
-	head []byte
+	// head has the first bytes of the text, which begins at start. After a truncation, a writer without
+	// O_APPEND goes on where it was, and leaves a hole of zeros before that.
+	head  []byte
+	start int64
 }
 
 func open(path string) (*logFile, error) {
@@ -44,16 +47,30 @@ func open(path string) (*logFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	head := make([]byte, edgeBytes)
-	n, err := f.ReadAt(head, 0)
-	var info fs.FileInfo
-	if err == nil || err == io.EOF {
-		info, err = f.Stat()
+	file := &logFile{entry: entry{path: path}, File: f}
+	if err = file.readHead(); err == nil {
+		file.FileInfo, err = f.Stat()
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &logFile{entry{path, info}, f, head[:n]}, nil
+	return file, nil
+}
+
+func (f *logFile) readHead() error {
+	for block := make([]byte, edgeBytes); ; {
+		n, err := f.ReadAt(block, f.start)
+		if err != nil && err != io.EOF {
+			return err
+		}
+		if f.head = bytes.TrimLeft(block[:n], "\x00"); len(f.head) == n {
+			f.head = f.head[:min(n, edgeBytes)]
+			return nil
+		}
+		if f.start += int64(n - len(f.head)); len(block) == edgeBytes {
+			block = make([]byte, 256<<10)
+		}
+	}
 }
 
 var errNoFile = errors.New("no regular file, so it cannot be followed")

@@ -209,7 +209,7 @@ func changedAfter(former []entry, at time.Time) []entry {
 // first returns the first of the files that is not empty. It closes present unless it returns it.
 func first(former []entry, present *logFile) (*tail, error) {
 	if len(former) == 0 && present != nil && len(present.head) > 0 {
-		return &tail{logFile: present}, nil
+		return &tail{logFile: present, offset: present.start}, nil
 	}
 	present.close()
 	if len(former) == 0 {
@@ -219,7 +219,7 @@ func first(former []entry, present *logFile) (*tail, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &tail{logFile: file}, nil
+	return &tail{logFile: file, offset: file.start}, nil
 }
 
 // read puts the records of a file into the sink, until the file has a successor.
@@ -227,11 +227,11 @@ func (f *follower) read(ctx context.Context, t *tail) error {
 	line, next := int64(0), source.Position{}
 	if t.resumed {
 		line, next = f.cursor.Last.Line-1, source.Position{Stream: f.cursor.Stream, Offset: f.cursor.Number + 1}
-	} else if t.offset > 0 {
+	} else if t.offset > t.start { // its first line has ended the file before it
 		line = 1
 	}
 	f.ids.seek(next)
-	if err := t.start(f.MaxLineBytes); err != nil {
+	if err := t.begin(f.MaxLineBytes); err != nil {
 		return err
 	}
 	f.done.Store(t.offset)

@@ -34,7 +34,7 @@ type tail struct {
 	rest io.Reader
 }
 
-func (t *tail) start(maxLine int) (err error) {
+func (t *tail) begin(maxLine int) (err error) {
 	t.maxLine, t.modified = maxLine, t.ModTime()
 	switch {
 	case t.packed():
@@ -43,13 +43,6 @@ func (t *tail) start(maxLine int) (err error) {
 		t.edge = make([]byte, min(t.offset, edgeBytes))
 		if _, err = t.ReadAt(t.edge, t.offset-int64(len(t.edge))); err == io.EOF {
 			err = errMoved
-		}
-	case t.head[0] == 0:
-		// After a truncation, a writer without O_APPEND goes on where it was, and leaves a hole before that.
-		text, _ := t.from(0)
-		in := bufio.NewReader(text)
-		for b, err := in.ReadByte(); err == nil && b == 0; b, err = in.ReadByte() {
-			t.offset++
 		}
 	}
 	return err
@@ -84,7 +77,7 @@ func (t *tail) checkSame(grown bool) error {
 	if err != nil {
 		return err
 	}
-	same, err := t.has(t.head, 0)
+	same, err := t.has(t.head, t.start)
 	if same && err == nil {
 		same, err = t.has(t.edge, t.offset-int64(len(t.edge)))
 	}
@@ -121,12 +114,12 @@ func (t *tail) end() {
 	if len(t.partial) == 0 {
 		return
 	}
-	text, err := t.next.from(0)
+	text, err := t.next.from(t.next.start)
 	if err != nil {
 		return
 	}
 	line, _ := bufio.NewReader(io.LimitReader(text, int64(t.maxLine))).ReadBytes('\n')
 	if _, err := jsonrecords.Parse(string(t.partial) + string(line)); err == nil {
-		t.rest, t.next.offset = bytes.NewReader(line), int64(len(line))
+		t.rest, t.next.offset = bytes.NewReader(line), t.next.start+int64(len(line))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -25,7 +26,7 @@ var (
 
 // Parse reads a mapping. What is wrong with it is a *spec.ParseError, which names file.
 func Parse(file string, text []byte) (*Mapping, error) {
-	p := parser{file}
+	p := parser{file: file}
 	if len(text) > MaxBytes {
 		return nil, p.fail(&yaml.Node{}, fmt.Sprintf("the file is larger than %d bytes", MaxBytes), "is it a mapping?")
 	}
@@ -36,12 +37,13 @@ func Parse(file string, text []byte) (*Mapping, error) {
 	if err != nil {
 		return nil, p.fail(&yaml.Node{}, err.Error(), "")
 	}
+	p.lines = strings.Split(string(text), "\n")
 	var document, second yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	if err := decoder.Decode(&document); err == io.EOF {
 		return nil, p.fail(&document, "the file is empty", "a mapping has name, source and steps")
 	} else if err != nil {
-		return nil, p.library(&yaml.Node{}, err, `this is not well-formed YAML; put single quotes around an expression that has ": " or " #", or begins with ! or "`)
+		return nil, p.library(&yaml.Node{}, err, `this is not well-formed YAML; put single quotes around an expression that has ": " or " #", begins with ! or ", or stands in braces`)
 	}
 	if err := decoder.Decode(&second); err != io.EOF && (err != nil || second.Content[0].Tag != "!!null") {
 		return nil, p.fail(&second, "the file has a second document", "give each mapping a file and a process of its own")
@@ -190,7 +192,7 @@ func (p parser) expressions(key string, n *yaml.Node, limit int) (list []*expres
 
 func (p parser) expression(key, name string, n *yaml.Node, want expr.Result) (*expression, error) {
 	x := &expression{key: key, name: name, place: p.place(n)}
-	if t := target(n); t.Style&yaml.TaggedStyle != 0 || t.Kind == yaml.SequenceNode {
+	if t := target(n); p.tagged(t) || t.Kind == yaml.SequenceNode {
 		return nil, p.fail(n, x.label()+" is no text for YAML", "put single quotes around an expression that begins with ! or [")
 	}
 	source, err := p.text(x.label(), n)

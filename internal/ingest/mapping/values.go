@@ -88,8 +88,18 @@ var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02
 // parseTime reads a time, in UTC unless it has an offset, or a number of seconds, milliseconds, microseconds or
 // nanoseconds since 1970. The size of the number tells the unit, for all times from 1973 on.
 func parseTime(text string) (time.Time, error) {
-	whole, fraction, _ := strings.Cut(text, ".")
-	if n, err := strconv.ParseUint(whole, 10, 63); err == nil && strings.Trim(fraction, "0123456789") == "" {
+	number := text
+	if strings.ContainsAny(text, "eE") { // as Java writes seconds
+		if f, err := strconv.ParseFloat(text, 64); err == nil {
+			number = strconv.FormatFloat(f, 'f', -1, 64)
+		}
+	}
+	whole, fraction, _ := strings.Cut(number, ".")
+	if strings.Trim(whole, digits) == "" && strings.Trim(fraction, digits) == "" {
+		n, err := strconv.ParseUint(whole, 10, 63)
+		if err != nil {
+			return time.Time{}, noTime(text)
+		}
 		unit := time.Second
 		for limit := uint64(1e11); unit > 1 && n >= limit; limit *= 1000 {
 			unit /= 1000
@@ -103,5 +113,11 @@ func parseTime(text string) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("%.40q is no time: give one like 2026-01-31T18:00:00Z, or a number since 1970", text)
+	return time.Time{}, noTime(text)
+}
+
+const digits = "0123456789"
+
+func noTime(text string) error {
+	return fmt.Errorf("%.40q is no time: give one like 2026-01-31T18:00:00Z, or a number since 1970", text)
 }

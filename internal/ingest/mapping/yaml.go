@@ -16,7 +16,19 @@ import (
 )
 
 // parser reads the nodes of one file.
-type parser struct{ file string }
+type parser struct {
+	file  string
+	lines []string
+}
+
+// tagged reports whether a node begins with "!". YAML takes that for a tag, and drops it without a trace if a space follows.
+func (p parser) tagged(n *yaml.Node) bool {
+	if n.Line < 1 || n.Line > len(p.lines) {
+		return false
+	}
+	line := []rune(p.lines[n.Line-1])
+	return n.Style&yaml.TaggedStyle != 0 || n.Column >= 1 && n.Column <= len(line) && line[n.Column-1] == '!'
+}
 
 func (p parser) place(n *yaml.Node) Place { return Place{p.file, n.Line} }
 

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/wording"
+)
+
+// defaultWatch is how long discovery watches a source that has no end.
+const defaultWatch = time.Minute
+
+const discoverMappingHelp = `
+A file that ends in .yaml or .yml is a mapping of 'spex ingest'. Then the source is watched
+for the time of --for, or until it ends or you press Ctrl-C, and each transition gets its
+count as a comment. Nothing is confirmed to the source. --name is needed only to choose
+among several specifications of the mapping.
+`
+
+func isMapping(path string) bool {
+	return slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(path)))
+}
+
+func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, watch time.Duration) (err error) {
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && !slices.Contains([]string{"name", "out", "for"}, f.Name) {
+			err = cli.Usagef("--%s is for event logs: a mapping names its fields itself", f.Name)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	m, err := readMapping(a, path)
+	if err != nil {
+		return err
+	}
+	if written, err := os.Stat(out); err == nil {
+		if read, err := os.Stat(path); err == nil && os.SameFile(read, written) {
+			return cli.Usagef("--out is the mapping itself: give the specification a file of its own")
+		}
+	}
+	specs := m.Specs()
+	if name == "" && len(specs) == 1 {
+		name = specs[0]
+	} else if !slices.Contains(specs, name) {
+		return cli.Usagef("--name must be a specification of the mapping: %s", wording.List(specs, "or"))
+	}
+	options, err := pipelineOptions(a, m, logOptions{level: "info", format: "text"})
+	if err != nil {
+		return err
+	}
+	ctx := c.Context()
+	if watch > 0 || !m.Source.Ends() {
+		watch = cmp.Or(watch, defaultWatch)
+		a.Notef("watching for %s; Ctrl-C ends it sooner", watch)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx) // a source would take a deadline for a timeout
+		defer cancel()
+		defer time.AfterFunc(watch, cancel).Stop()
+	}
+	d := ingest.NewDiscovery(name)
+	options.Look = d.Look
+	counts, err := runPipeline(ctx, a, options, "", true)
+	if err != nil {
+		return err
+	}
+	a.Notef("%s", describeRecords(counts))
+	if d.Missed > 0 {
+		a.Warnf("%s came from another state than the instance was in, which every specification forbids: does the source lack records, or is the key from wrong?", cli.Plural(d.Missed, "step"))
+	}
+	if d.Untracked > 0 {
+		a.Warnf("only %d instances were followed: %s of others may lack transitions", ingest.MaxDiscovered, cli.Plural(d.Untracked, "step"))
+	}
+	s, text, err := d.Result()
+	if err != nil {
+		return err
+	}
+	return writeDiscovered(a, s, text, out)
+}

@@ -1,0 +1,221 @@
+package ingest
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"strings"
+	"unique"
+
+	"github.com/spexio/spex/internal/ingest/source"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// MaxDiscovered bounds the instances whose states a Discovery keeps, and again the ids of events.
+const MaxDiscovered = 2_000_000
+
+// A Discovery derives a specification from steps, such that Spex would allow each of them. A step without an
+// action gets the name of its state as the action, and the other way round. It is not for concurrent use.
+type Discovery struct {
+	name      string
+	seed      maphash.Seed
+	instances map[uint64]tracked
+	events    map[uint64]struct{}
+	// counts has the transitions. Those from "" begin an instance, and have no action if the step had none.
+	counts map[spec.Transition]int64
+	// found counts the states in which instances were first seen, without beginning there.
+	found map[string]int64
+	// Steps counts all steps. Untracked ones were past MaxDiscovered. Missed ones named another state to come
+	// from than their instance was in, which no specification allows.
+	Steps, Untracked, Missed int64
+}
+
+type tracked struct {
+	state unique.Handle[string]
+	// major and minor are the position, if the mapping has its own.
+	major, minor uint64
+}
+
+// NewDiscovery returns a Discovery for the steps of one specification.
+func NewDiscovery(name string) *Discovery {
+	return &Discovery{
+		name: name, seed: maphash.MakeSeed(), instances: map[uint64]tracked{}, events: map[uint64]struct{}{},
+		counts: map[spec.Transition]int64{}, found: map[string]int64{},
+	}
+}
+
+// Look takes a step; see Options.Look.
+func (d *Discovery) Look(at source.Place, step *spexv1.TransitionRequest) error {
+	if step.Spec != d.name {
+		return nil
+	}
+	d.Steps++
+	key := maphash.String(d.seed, step.Id)
+	in, known := d.instances[key]
+	switch {
+	case d.repeats(step, in, known), known && step.Snapshot:
+		return nil
+	case step.Forget:
+		delete(d.instances, key)
+		return nil
+	}
+	state := unique.Make(cmp.Or(step.ToState, step.Action)) // a copy, which keeps no record alive
+	t := spec.Transition{From: strings.Clone(step.FromState), Action: strings.Clone(step.Action), To: state.Value()}
+	if known && t.From == "" {
+		t.From = in.state.Value()
+	} else if known && t.From != in.state.Value() {
+		d.Missed++
+	}
+	d.note(step, t)
+	if p := step.Position; p != nil && !p.Global {
+		in.major, in.minor = p.Major, p.Minor
+	}
+	if in.state = state; known || len(d.instances) < MaxDiscovered {
+		d.instances[key] = in
+	} else {
+		d.Untracked++
+	}
+	if len(d.counts)+len(d.found) > spec.MaxTransitions {
+		return fmt.Errorf("%s: there are more than %d different transitions, the most that a specification can have: does state or action name a field with an id or a time?", at, spec.MaxTransitions)
+	}
+	return nil
+}
+
+// repeats reports whether Spex would drop a step, by its event id or the position of the mapping.
+func (d *Discovery) repeats(step *spexv1.TransitionRequest, in tracked, known bool) bool {
+	if p := step.Position; known && p != nil && !p.Global && cmp.Or(cmp.Compare(p.Major, in.major), cmp.Compare(p.Minor, in.minor)) <= 0 {
+		return true
+	}
+	if step.RequestId == "" {
+		return false
+	}
+	event := maphash.Comparable(d.seed, [2]string{step.Id, step.RequestId})
+	_, seen := d.events[event]
+	if len(d.events) < MaxDiscovered {
+		d.events[event] = struct{}{}
+	}
+	return seen
+}
+
+func (d *Discovery) note(step *spexv1.TransitionRequest, t spec.Transition) {
+	switch {
+	case t.From == "" && step.Begins:
+		d.counts[t]++
+	case t.From == "" && step.SkipUnknown:
+	case t.From == "" || step.Resync:
+		d.found[t.To]++
+	case t.From == t.To && t.Action == "":
+		d.found[t.To] += 0 // no step, but the state must exist
+	default:
+		t.Action = cmp.Or(t.Action, t.To)
+		d.counts[t]++
+	}
+}
+
+// Result returns the specification, and its YAML with a comment on each transition.
+func (d *Discovery) Result() (*spec.Specification, []byte, error) {
+	if len(d.counts)+len(d.found) == 0 {
+		return nil, nil, fmt.Errorf("no step of %s was seen: watch for longer, or try the mapping with 'spex ingest --dry-run'", d.name)
+	}
+	s := &spec.Specification{Name: d.name, FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}
+	comments := d.transitions(s)
+	s.Transitions = inOrderOfReach(s.InitialState, slices.Collect(maps.Keys(comments)))
+	s.Normalize()
+	plain, err := s.YAML()
+	if err != nil {
+		return nil, nil, err
+	}
+	text := fmt.Appendf(nil, "# Discovered in %d steps. Remove what must not happen, and add what is allowed but was not seen.\n", d.Steps)
+	next := s.Transitions
+	for line := range bytes.Lines(plain) {
+		if len(next) > 0 && bytes.HasPrefix(line, []byte("  - {")) {
+			line, next = fmt.Appendf(nil, "%s  # %s\n", line[:len(line)-1], comments[next[0]]), next[1:]
+		}
+		text = append(text, line...)
+	}
+	return s, text, nil
+}
+
+// states returns every state that was seen, sorted.
+func (d *Discovery) states() []string {
+	states := slices.Collect(maps.Keys(d.found))
+	for t := range d.counts {
+		states = append(states, cmp.Or(t.From, t.To), t.To)
+	}
+	slices.Sort(states)
+	return slices.Compact(states)
+}
+
+// initialState returns the state in which all instances began, or else a new one before those in which they did.
+func (d *Discovery) initialState(states []string) string {
+	var beginnings []spec.Transition
+	entries := map[string]int64{}
+	for t, n := range d.counts {
+		if entries[t.To] += n; t.From == "" {
+			beginnings = append(beginnings, t)
+		}
+	}
+	switch {
+	case len(beginnings) == 0: // a guess, on which no verdict depends
+		return slices.MaxFunc(states, func(a, b string) int {
+			return cmp.Or(cmp.Compare(min(entries[b], 1), min(entries[a], 1)), cmp.Compare(d.found[a], d.found[b]))
+		})
+	case len(beginnings) == 1 && beginnings[0].Action == "":
+		return beginnings[0].To
+	}
+	name := "start"
+	for slices.Contains(states, name) {
+		name += "_"
+	}
+	return name
+}
+
+// transitions sets the initial state, and returns the transitions with their comments.
+func (d *Discovery) transitions(s *spec.Specification) map[spec.Transition]string {
+	states := d.states()
+	s.InitialState = d.initialState(states)
+	comments, named := map[spec.Transition]string{}, map[string]bool{s.InitialState: true}
+	for t, n := range d.counts {
+		if t.From == "" && t.To == s.InitialState {
+			continue
+		}
+		t.From, t.Action = cmp.Or(t.From, s.InitialState), cmp.Or(t.Action, spec.Internal)
+		if comments[t] = fmt.Sprintf("seen %d times", n); n == 1 {
+			comments[t] = "seen once"
+		}
+		named[t.From], named[t.To] = true, true
+	}
+	for _, state := range states {
+		if !named[state] { // a specification knows a state only by its transitions
+			comments[spec.Transition{From: state, Action: state, To: state}] = "not seen: instances were found in this state, and stayed there"
+		}
+	}
+	return comments
+}
+
+// inOrderOfReach sorts transitions by how far their states are from the initial one, and then by name.
+func inOrderOfReach(initial string, transitions []spec.Transition) []spec.Transition {
+	slices.SortFunc(transitions, func(a, b spec.Transition) int {
+		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Action, b.Action))
+	})
+	targets := map[string][]string{}
+	for _, t := range transitions {
+		targets[t.From] = append(targets[t.From], t.To)
+	}
+	const unreached = 0
+	rank, reached := map[string]int{initial: -len(transitions) - 1}, []string{initial}
+	for i := 0; i < len(reached); i++ {
+		for _, to := range targets[reached[i]] {
+			if rank[to] == unreached {
+				rank[to], reached = rank[initial]+len(reached), append(reached, to)
+			}
+		}
+	}
+	slices.SortStableFunc(transitions, func(a, b spec.Transition) int { return cmp.Compare(rank[a.From], rank[b.From]) })
+	return transitions
+}
