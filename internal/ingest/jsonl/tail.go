@@ -110,16 +110,17 @@ func (t *tail) settled() bool {
 // end makes read return io.EOF. A writer with a buffer may have had only a part of a line in the file when it was copied
 // and truncated. Then the rest of that line is taken from the next file.
 func (t *tail) end() {
+	var line []byte
+	if text, err := t.next.from(t.next.start); err == nil && len(t.partial) > 0 {
+		line, _ = bufio.NewReader(io.LimitReader(text, int64(t.maxLine))).ReadBytes('\n')
+	}
+	if t.next.checkSame(false) != nil { // it is rotated too by now
+		t.next.close()
+		t.next = nil
+		return
+	}
 	t.rest = bytes.NewReader(nil)
-	if len(t.partial) == 0 {
-		return
-	}
-	text, err := t.next.from(t.next.start)
-	if err != nil {
-		return
-	}
-	line, _ := bufio.NewReader(io.LimitReader(text, int64(t.maxLine))).ReadBytes('\n')
-	if _, err := jsonrecords.Parse(string(t.partial) + string(line)); err == nil {
+	if _, err := jsonrecords.Parse(string(t.partial) + string(line)); err == nil && len(line) > 0 {
 		t.rest, t.next.offset = bytes.NewReader(line), t.next.start+int64(len(line))
 	}
 }
