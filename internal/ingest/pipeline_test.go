@@ -29,6 +29,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type rig struct {
 	*testing.T
 	*Pipeline
+	// Cluster stands for the methods that no test calls.
+	Cluster
 	stop  context.CancelFunc
 	ended chan error
 	// confirmed is the number of records that the last mark covered.
