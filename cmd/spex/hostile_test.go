@@ -203,6 +203,8 @@ var hostileCommands = map[string][]string{
 	"spex backup create": {"DIR"}, "spex backup list": {"DIR"}, "spex backup verify": {"DIR"}, "spex restore": {"DIR"},
 	"spex check":                {"MODEL", "--specs", "FILE"},
 	"spex changes":              {},
+	"spex ingest drop-slot":     {"MAPPING"},
+	"spex ingest":               {"MAPPING", "--dry-run"},
 	"spex cluster activate":     {"n1"},
 	"spex cluster decommission": {"n1"},
 	"spex cluster drain":        {"n1"},
@@ -286,6 +288,8 @@ func hostileFiles(t *testing.T) *strings.Replacer {
 		"FILE", write("\x1b[31m.yaml", fmt.Sprintf("name: %s\ninitial_state: %s\ntransitions:\n- {from: %[2]s, action: %[3]s, to: b}\n", q("a"), q(allowed), q(allowed))),
 		"MODEL", write("m.spex", "Elixir.a\nLearning mode: false\nnil --[__initialisation__]-> "+allowed+"\n"),
 		"LOG", write("log.csv", "case,activity\n1,"+allowed+"\n1,\"a\x1b[31m\nFORGED\"\n"),
+		"MAPPING", write("mapping.yaml", fmt.Sprintf("name: m\nsource: {jsonl: {file: %s}}\nsteps: [{spec: a, id: e.id, state: e.id, data: {x: e.x}}]",
+			q(write("\x1b[31m.jsonl", fmt.Sprintf(`{"id":%s,"x":%s}`+"\n"+`{%[2]s:1}`+"\n"+`{"id":%[2]s}`, q(allowed), q(hostile)))))),
 		"WAITING", refusedSteps(t, hostile),
 		"DIR", filepath.Join(dir, "out"),
 	)
@@ -306,10 +310,10 @@ func TestHostileText(t *testing.T) {
 		for _, sub := range c.Commands() {
 			visit(sub)
 		}
-		if c.HasSubCommands() {
+		args, ok := hostileCommands[path]
+		if c.HasSubCommands() && !ok {
 			return
 		}
-		args, ok := hostileCommands[path]
 		if !ok {
 			t.Errorf("%s is neither in hostileCommands nor in ownWords", path)
 			return

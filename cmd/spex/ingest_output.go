@@ -18,28 +18,17 @@ import (
 
 // ingestJSON is the summary of a run of a mapping.
 type ingestJSON struct {
-	// Mapping is its name.
-	Mapping string `json:"mapping"`
-	// Records is the number of records that were read.
-	Records int64 `json:"records"`
-	// Unmatched counts the records that no step of the mapping matched.
-	Unmatched int64 `json:"unmatched"`
-	// Bad counts the records that could not be read or mapped.
-	Bad int64 `json:"bad"`
-	// Steps is the number of steps of the other records.
-	Steps int64 `json:"steps"`
-	// Refused counts the steps that Spex refused.
-	Refused int64 `json:"refused"`
-	// Waiting counts the steps that had no answer when the run ended.
-	Waiting int64 `json:"waiting"`
-	// Effects counts the other steps: step, began, adopted, resynced, unchanged, already_read, unknown and forgotten.
-	Effects map[string]int64 `json:"effects"`
-	// Conformance counts the steps that the run added to histories: ok, new, pending, unclear and forbidden.
-	Conformance map[string]int64 `json:"conformance"`
-	// Deviations is the sum of unclear and forbidden.
-	Deviations int64 `json:"deviations"`
-	// Gaps is how often the source had lost records before they were read.
-	Gaps int `json:"gaps"`
+	Mapping     string           `json:"mapping"`     // its name
+	Records     int64            `json:"records"`     // records that were read
+	Unmatched   int64            `json:"unmatched"`   // records that no step of the mapping matched
+	Bad         int64            `json:"bad"`         // records that could not be read or mapped
+	Steps       int64            `json:"steps"`       // the steps of the other records: the sum of the next three
+	Refused     int64            `json:"refused"`     // steps that Spex refused
+	Waiting     int64            `json:"waiting"`     // steps that had no response when the run ended
+	Effects     map[string]int64 `json:"effects"`     // the other steps: `step`, `began`, `adopted`, `resynced`, `unchanged`, `already_read`, `unknown`, `forgotten`
+	Conformance map[string]int64 `json:"conformance"` // the steps that this run stored: `ok`, `new`, `pending`, `unclear`, `forbidden`
+	Deviations  int64            `json:"deviations"`  // the sum of `unclear` and `forbidden`
+	Gaps        int              `json:"gaps"`        // how often the source had lost records before they were read
 }
 
 func ingestToJSON(name string, c ingest.Counts) ingestJSON {
@@ -129,24 +118,18 @@ func ingestProgress(c ingest.Counts) string {
 
 // mappedStepJSON is a step that a mapping makes of a record.
 type mappedStepJSON struct {
-	// Place is where the record is.
-	Place string `json:"place"`
-	Spec  string `json:"spec"`
-	ID    string `json:"id"`
-	// Kind is step, begins, snapshot, resync or forget.
-	Kind string `json:"kind"`
-	// From, Action and State are empty if the record does not name them.
-	From   string `json:"from"`
-	Action string `json:"action"`
-	State  string `json:"state"`
-	// Time is the event time.
-	Time *time.Time `json:"time"`
-	// RequestID is empty unless the event has an id.
-	RequestID string `json:"request_id"`
-	// After has the request ids that the step follows from.
-	After []string          `json:"after"`
-	Data  map[string]string `json:"data"`
-	Meta  map[string]string `json:"meta"`
+	Place     string            `json:"place"` // where the record is
+	Spec      string            `json:"spec"`
+	ID        string            `json:"id"`         // the instance
+	Kind      string            `json:"kind"`       // `step`, `begins`, `snapshot`, `resync` or `forget`
+	From      string            `json:"from"`       // the state before; empty if the record names none
+	Action    string            `json:"action"`     // likewise
+	State     string            `json:"state"`      // the state after, likewise
+	Time      *time.Time        `json:"time"`       // the event time
+	RequestID string            `json:"request_id"` // empty unless the event has an id
+	After     []string          `json:"after"`      // the request ids that the step follows from
+	Data      map[string]string `json:"data"`       // the values that rules read
+	Meta      map[string]string `json:"meta"`       // the metadata, should the step begin or adopt its instance
 }
 
 func mappedStepToJSON(at source.Place, step *spexv1.TransitionRequest) mappedStepJSON {

@@ -93,9 +93,7 @@ func spread(values []float64, format func(float64) string) string {
 func (r results) value(c cell, col column) string {
 	var values []float64
 	for _, f := range r[c] {
-		if v := col.of(f); v > 0 || f.rate == 0 { // ingest has no latencies
-			values = append(values, v)
-		}
+		values = append(values, col.of(f))
 	}
 	return spread(values, col.format)
 }
@@ -155,7 +153,12 @@ func (r results) details(rows []row, systems []*system) (lines [][]string) {
 			if row.name == idle || r[c] == nil {
 				continue
 			}
-			add(title, s.name, func(col column) string { return r.value(c, col) })
+			add(title, s.name, func(col column) string {
+				if row.ingest != nil && (col.title == p50.title || col.title == p99.title) {
+					return "-"
+				}
+				return r.value(c, col)
+			})
 			title = "" // in the first line of the load only
 			if plain := (cell{row.plain, s.name}); r[plain] != nil {
 				label := "*with rules / plain*"
