@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/transport"
@@ -145,5 +147,42 @@ func TestBothVersionsDescribeTheSame(t *testing.T) {
 	bearer := v3.Components.SecuritySchemes["bearer"]
 	if !strings.HasPrefix(v3.OpenAPI, "3.") || bearer.Type != "http" || bearer.Scheme != "bearer" || len(v3.Security) == 0 || v3.Security[0]["bearer"] == nil {
 		t.Errorf("version %q, scheme %+v, required %v", v3.OpenAPI, bearer, v3.Security)
+	}
+}
+
+// TestNullsAreDescribed: a client that checks responses must expect each null that a message can have.
+func TestNullsAreDescribed(t *testing.T) {
+	var doc struct {
+		Components struct {
+			Schemas map[string]struct {
+				Properties map[string]struct{ Nullable bool }
+			}
+		}
+	}
+	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{})
+	if err := json.Unmarshal(h.do("GET", "/openapi3.json", "").body, &doc); err != nil {
+		t.Fatal(err)
+	}
+	nulls := 0
+	for name, schema := range doc.Components.Schemas {
+		message, err := protoregistry.GlobalTypes.FindMessageByName(protoreflect.FullName(name))
+		if err != nil {
+			continue // an enumeration, or only the body of a request
+		}
+		var fields map[string]any
+		if err := json.Unmarshal([]byte(protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Format(message.New().Interface())), &fields); err != nil {
+			t.Fatal(err)
+		}
+		for field, value := range fields {
+			if value != nil {
+				continue
+			}
+			if nulls++; !schema.Properties[field].Nullable {
+				t.Errorf("%s.%s can be null, and the description does not say so", name, field)
+			}
+		}
+	}
+	if nulls < 20 {
+		t.Errorf("only %d fields can be null", nulls)
 	}
 }

@@ -234,3 +234,28 @@ func FuzzDecimal(f *testing.F) {
 		}
 	})
 }
+
+func BenchmarkEnvelopes(b *testing.B) {
+	const row = `{"id":"order-1234567","status":"paid","customer":"c-42","price":"F2Y=","paid":1767225600000001}`
+	const change = `{"op":"u","before":null,"after":` + row + `,"source":{"connector":"postgresql","name":"shop","ts_ms":1767225600123,"table":"orders","lsn":33227720}}`
+	schema := `{"fields":[` + strings.Repeat(`{"type":"string","optional":true,"field":"other"},`, 50) + `{"field":"after","fields":[]}]}`
+	for _, c := range []struct {
+		name, envelope string
+		in             *kgo.Record
+	}{
+		{"json", "json", message("order-1234567", row)},
+		{"debezium", "debezium", message(`{"id":"order-1234567"}`, change)},
+		{"debezium-schema", "debezium", message(`{"id":"order-1234567"}`, `{"schema":`+schema+`,"payload":`+change+`}`)},
+		{"cloudevents-binary", "cloudevents", message("order-1234567", row, binaryEvent...)},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			open, err := newOpener(Config{Envelope: c.envelope}, nil)
+			must(b, err)
+			b.ReportAllocs()
+			for b.Loop() {
+				record, _ := open.record(c.in)
+				must(b, record.Err)
+			}
+		})
+	}
+}
