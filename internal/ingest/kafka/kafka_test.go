@@ -200,6 +200,23 @@ func TestRetentionIsAGap(t *testing.T) {
 	}
 }
 
+// A new leader says that it has less than was read.
+func TestLostEndIsAGap(t *testing.T) {
+	b := newBroker(t, 1)
+	b.produce(jobs(0, 3)...)
+	c := consume(t, b.config())
+	b.awaitCommitted(3)
+	b.ControlKey(int16(kmsg.OffsetForLeaderEpoch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
+		resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Topic: "jobs", Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: 2}}}}
+		return resp, nil, true
+	})
+	b.ShufflePartitionLeaders()
+	c.awaitOffsets(0, 1, 2, 2)
+	c.awaitStatus(source.Status{Gaps: 1})
+	c.awaitLog("read_to=3 kept_to=2")
+}
+
 func TestCompactionIsNoGap(t *testing.T) {
 	b := newBroker(t, 1)
 	must(t, b.CreateTopic("compact", 1, map[string]string{"cleanup.policy": "compact"}))
