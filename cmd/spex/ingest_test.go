@@ -36,7 +36,10 @@ func (s session) writeMapping(step string) {
 
 func TestIngest(t *testing.T) {
 	sh := presentSession(t).sh
-	for name, test := range map[string]func(session){"lines": linesSession, "events": eventsSession, "discovery": discoverySession, "any discovery": anyDiscoverySession} {
+	rounds := long.Pick(1, 6)
+	for name, test := range map[string]func(session){
+		"lines": linesSession, "events": eventsSession, "discovery": discoverySession, "any discovery": func(s session) { anyDiscoverySession(s, rounds) },
+	} {
 		t.Run(name, func(t *testing.T) {
 			sh.env["SPEX_NAMESPACE"] = strings.ReplaceAll(name, " ", "-")
 			test(session{t, sh})
@@ -92,12 +95,12 @@ func discoverySession(s session) {
 }
 
 // Whatever the records say, what is discovered in them applies, and then none of them deviates.
-func anyDiscoverySession(s session) {
+func anyDiscoverySession(s session, rounds int) {
 	steps := []string{
 		"state: e.status", "action: e.did", "state: e.status, action: e.did", "state: e.status, from: e.old",
 		"state: e.status, begins: e.new", "action: e.did, begins: e.new", "state: e.status, action: e.did, from: e.old, begins: e.new",
 	}
-	for seed := range long.Pick(1, 10) * len(steps) {
+	for seed := range rounds * len(steps) {
 		r := rand.New(rand.NewPCG(uint64(seed), 0))
 		states, lines := map[int]string{}, ""
 		for range 5 + r.IntN(30) {

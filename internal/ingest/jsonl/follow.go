@@ -36,6 +36,8 @@ type follower struct {
 	path   string
 	// unsaved is set while the cursor cannot be saved.
 	unsaved bool
+	// readable is set while the sink knows that there is no outage.
+	readable bool
 
 	mu     sync.Mutex // guards the fields below, and orders the reports
 	status source.Status
@@ -93,7 +95,7 @@ func (f *follower) run(ctx context.Context) error {
 	for {
 		t, err := f.locate()
 		for t != nil && err == nil {
-			f.report(func(s *source.Status) { s.Err, f.file = nil, t.FileInfo })
+			f.report(func(*source.Status) { f.file = t.FileInfo })
 			err = f.read(ctx, t)
 			t.close()
 			if t = t.next; err != nil && t != nil {
@@ -106,12 +108,26 @@ func (f *follower) run(ctx context.Context) error {
 			return err
 		}
 		if ctx.Err() == nil && !errors.Is(err, errMoved) {
-			f.report(func(s *source.Status) { s.Err = err })
+			f.noteOutage(err)
 		}
 		if err := pause(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
+}
+
+// noteOutage reports why the log cannot be read, or with nil that it can.
+func (f *follower) noteOutage(err error) {
+	if err != nil || !f.readable {
+		f.report(func(s *source.Status) { s.Err = err })
+	}
+	f.readable = err == nil
+}
+
+// noteGap reports lines that may be lost.
+func (f *follower) noteGap(message string, args ...any) {
+	f.Log.Warn(message, args...)
+	f.report(func(s *source.Status) { s.Gaps++ })
 }
 
 // sinkError ends the run. Errors of files are waited out.
@@ -164,9 +180,8 @@ func (f *follower) locate() (*tail, error) {
 			present.close()
 			return f.resume(file), nil
 		}
-		f.Log.Warn("the file that was read last is truncated or gone, and no rotated file has its lines: any that were not read yet are lost",
+		f.noteGap("the file that was read last is truncated or gone, and no rotated file has its lines: any that were not read yet are lost",
 			"file", f.File, "after_line", f.cursor.Last.Line)
-		f.report(func(s *source.Status) { s.Gaps++ })
 		f.cursor = cursor{Destination: f.cursor.Destination, Modified: f.cursor.Modified}
 	}
 	t, err := first(changedAfter(former, f.cursor.Modified), present)
@@ -177,7 +192,7 @@ func (f *follower) locate() (*tail, error) {
 }
 
 func (f *follower) resume(file *logFile) *tail {
-	return &tail{logFile: file, offset: f.cursor.Last.end(), resumed: true}
+	return &tail{logFile: file, offset: f.cursor.Last.end(), hasCursor: true}
 }
 
 // successor returns the file after t, once that has something to read. Until then, the writer may still be writing to t.
@@ -190,16 +205,20 @@ func (f *follower) successor(t *tail) (*tail, error) {
 		return nil, err
 	}
 	i := indexOf(former, t.FileInfo)
+	if i < 0 && t.hasCursor && !t.gone { // its packed copy takes its place, if there is one
+		var copied *logFile
+		if copied, i, err = f.find(former); err != nil {
+			present.close()
+			return nil, err
+		} else if t.gone = i < 0; !t.gone {
+			t.FileInfo = copied.FileInfo
+			copied.close()
+		}
+	}
 	if i >= 0 {
 		return first(former[i+1:], present)
 	}
-	// It is deleted, packed, or moved out of sight. A packed copy has the time of the original, or is read once more.
-	info, err := t.Stat()
-	if err != nil {
-		present.close()
-		return nil, err
-	}
-	return first(changedAfter(former, info.ModTime()), present)
+	return first(changedAfter(former, t.modified), present)
 }
 
 func changedAfter(former []entry, at time.Time) []entry {
@@ -225,7 +244,7 @@ func first(former []entry, present *logFile) (*tail, error) {
 // read puts the records of a file into the sink, until the file has a successor.
 func (f *follower) read(ctx context.Context, t *tail) error {
 	line, next := int64(0), source.Position{}
-	if t.resumed {
+	if t.hasCursor {
 		line, next = f.cursor.Last.Line-1, source.Position{Stream: f.cursor.Stream, Offset: f.cursor.Number + 1}
 	} else if t.offset > t.start { // its first line has ended the file before it
 		line = 1
@@ -235,7 +254,7 @@ func (f *follower) read(ctx context.Context, t *tail) error {
 		return err
 	}
 	f.done.Store(t.offset)
-	base, prefix, isFirst := t.offset, t.path+":", !t.resumed
+	base, prefix := t.offset, t.path+":"
 	records := jsonrecords.NewReader(readerFunc(func(p []byte) (int, error) { return f.fill(ctx, t, p) }), jsonrecords.Options{MaxBytes: f.MaxLineBytes, LinesOnly: true})
 	for {
 		rec, err := records.Next()
@@ -250,8 +269,9 @@ func (f *follower) read(ctx context.Context, t *tail) error {
 			return sinkError{err}
 		}
 		if offset := base + rec.Offset; !isBad && offset+int64(len(rec.Value)) <= t.offset { // else it ends in the next file
-			f.cursor.advance(rec.Value, r.Place.Number, offset, r.Position, isFirst)
-			f.cursor.Modified, isFirst = t.modified, false
+			f.cursor.advance(rec.Value, r.Place.Number, offset, r.Position, !t.hasCursor)
+			f.cursor.Modified, t.hasCursor = t.modified, true
+			f.noteOutage(nil)
 		}
 	}
 }
@@ -261,11 +281,14 @@ func (f *follower) fill(ctx context.Context, t *tail, p []byte) (int, error) {
 	f.ids.flush()
 	f.mark(t.offset)
 	for {
-		if n, err := t.read(p); n > 0 || err != nil {
+		n, err := t.read(p)
+		if errors.Is(err, errDamaged) {
+			f.noteGap("the rest of a rotated file is lost", "file", t.path, "error", err)
+			continue
+		} else if n > 0 || err != nil {
 			return n, err
 		}
 		if t.next == nil {
-			var err error
 			if t.next, err = f.successor(t); err != nil && !errors.Is(err, errMoved) {
 				return 0, err
 			} else if t.next != nil {
@@ -276,6 +299,7 @@ func (f *follower) fill(ctx context.Context, t *tail, p []byte) (int, error) {
 			t.end()
 			continue
 		}
+		f.noteOutage(nil)
 		if err := pause(ctx, pollEvery); err != nil {
 			return 0, err
 		}

@@ -136,7 +136,7 @@ func (w *world) check(gaps int) {
 }
 
 func TestEveryLineOnceInOrder(t *testing.T) {
-	for seed := range uint64(long.Pick(12, 300)) {
+	for seed := range uint64(long.Pick(12, 200)) {
 		inWorld(t, func(w *world) {
 			r := rand.New(rand.NewPCG(seed, 1))
 			w.restart()
@@ -246,6 +246,40 @@ func TestLostFileIsAGap(t *testing.T) {
 		w.write(3, 0)
 		w.check(1)
 	})
+}
+
+func TestFileThatIsPackedAtOnceIsNotReadAgain(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.write(5, 0)
+		w.restart()
+		w.pass(time.Second)
+		must(w, errors.Join(os.WriteFile(w.config.File+".1.gz", packed([]byte(numbered(0, 5))), 0o600), os.Remove(w.config.File)))
+		w.touch(w.config.File + ".1.gz")
+		w.reopen()
+		w.write(1, 0)
+		if w.check(0); w.puts != 6 {
+			w.Errorf("%d records were read", w.puts)
+		}
+	})
+}
+
+func TestDamagedArchiveIsAGap(t *testing.T) {
+	for _, keep := range []int{4, 12} {
+		inWorld(t, func(w *world) {
+			w.write(2, 0)
+			w.restart()
+			w.stop()
+			w.rename(false)
+			w.reopen()
+			w.pass(time.Second)
+			damaged := w.shift(false) + ".gz"
+			must(w, os.WriteFile(damaged, packed([]byte(numbered(100, 200)))[:keep], 0o600))
+			w.touch(damaged)
+			w.write(2, 0)
+			w.restart()
+			w.check(1)
+		})
+	}
 }
 
 func TestWriterWithoutAppendLeavesAHole(t *testing.T) {

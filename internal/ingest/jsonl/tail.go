@@ -3,6 +3,7 @@ package jsonl
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -13,13 +14,16 @@ import (
 // linger is how long a rotated file must have been quiet before it is left: of several writers, some reopen the log later than others.
 const linger = time.Second
 
+// errDamaged is returned once by a packed file that is cut off or damaged. Waiting would not mend it.
+var errDamaged = errors.New("it cannot be unpacked")
+
 // tail reads one file of a log as it grows.
 type tail struct {
 	*logFile
 	// offset is that of the next byte.
 	offset int64
-	// resumed is set if the file has the cursor, and offset began there.
-	resumed bool
+	// hasCursor is set if the last record that was read is one of this file, and gone if no listed file has that.
+	hasCursor, gone bool
 	// next is the file after this one, once there is one.
 	next *tail
 
@@ -38,7 +42,10 @@ func (t *tail) begin(maxLine int) (err error) {
 	t.maxLine, t.modified = maxLine, t.ModTime()
 	switch {
 	case t.packed():
-		t.unpacked, err = t.from(t.offset)
+		text, failure := t.from(t.offset)
+		if t.unpacked = text; failure != nil {
+			t.unpacked = readerFunc(func([]byte) (int, error) { return 0, failure })
+		}
 	case t.offset > 0:
 		t.edge = make([]byte, min(t.offset, edgeBytes))
 		if _, err = t.ReadAt(t.edge, t.offset-int64(len(t.edge))); err == io.EOF {
@@ -54,8 +61,9 @@ func (t *tail) read(p []byte) (n int, err error) {
 	case t.rest != nil:
 		return t.rest.Read(p)
 	case t.unpacked != nil:
-		if n, err = t.unpacked.Read(p); err != nil && err != io.EOF {
-			return 0, fmt.Errorf("%s: %w", t.path, err)
+		if n, err = t.unpacked.Read(p); n == 0 && err != nil && err != io.EOF {
+			t.unpacked = bytes.NewReader(nil)
+			return 0, fmt.Errorf("%w: %w", errDamaged, err)
 		}
 	default:
 		if n, err = t.ReadAt(p, t.offset); err != nil && err != io.EOF {

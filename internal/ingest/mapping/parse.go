@@ -43,12 +43,27 @@ func Parse(file string, text []byte) (*Mapping, error) {
 	if err := decoder.Decode(&document); err == io.EOF {
 		return nil, p.fail(&document, "the file is empty", "a mapping has name, source and steps")
 	} else if err != nil {
-		return nil, p.library(&yaml.Node{}, err, `this is not well-formed YAML; put single quotes around an expression that has ": " or " #", begins with ! or ", or stands in braces`)
+		return nil, p.library(&yaml.Node{}, err, "this is not well-formed YAML; "+syntaxHint(text))
 	}
 	if err := decoder.Decode(&second); err != io.EOF && (err != nil || second.Content[0].Tag != "!!null") {
 		return nil, p.fail(&second, "the file has a second document", "give each mapping a file and a process of its own")
 	}
 	return p.mapping(document.Content[0])
+}
+
+var tabIndent = regexp.MustCompile(`(?m)^ *\t`)
+
+// syntaxHint names the likely cause of an error in the YAML.
+func syntaxHint(text []byte) string {
+	switch {
+	case tabIndent.Match(text):
+		return "indent with spaces, not with tabs"
+	case bytes.ContainsRune(text, '\u00a0'):
+		return "replace the no-break spaces, which come with copied text"
+	case bytes.Contains(text, []byte("```")):
+		return "remove the lines with ```"
+	}
+	return `check the indentation, and put single quotes around an expression that has ": " or " #", begins with ! or ", or stands in braces`
 }
 
 func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
