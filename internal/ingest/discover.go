@@ -103,10 +103,12 @@ func (d *Discovery) repeats(step *spexv1.TransitionRequest, in tracked, known bo
 }
 
 func (d *Discovery) note(step *spexv1.TransitionRequest, t spec.Transition) {
+	// An instance may begin again. Then Spex takes the action only if it also leads from the initial state.
+	if step.Begins && (t.From == "" || t.Action != "") {
+		d.counts[spec.Transition{Action: t.Action, To: t.To}]++
+	}
 	switch {
-	case t.From == "" && step.Begins:
-		d.counts[t]++
-	case t.From == "" && step.SkipUnknown:
+	case t.From == "" && (step.Begins || step.SkipUnknown):
 	case t.From == "" || step.Resync:
 		d.found[t.To]++
 	case t.From == t.To && t.Action == "":
