@@ -80,12 +80,18 @@ func (c *check) findLate(d *statev1.RuleDeadline) *typesv1.Finding {
 	return f
 }
 
-// inTime reports whether the step arrived by a deadline, or happened by then. Without any time, it is not known to be late.
+// inTime reports whether the step happened by a deadline, or arrived by then if it has no event time. So a backlog that arrives at
+// once hides no late step. Without any time, it is not known to be late.
 func (c *check) inTime(d *statev1.RuleDeadline) bool {
-	if c.state.EventClock && c.EventTime == 0 {
+	switch {
+	case c.state.EventClock && c.EventTime == 0:
 		return !d.Overdue
+	case c.state.EventClock:
+		return c.EventTime <= d.EventDue
+	case c.EventTime == 0:
+		return c.Arrived <= d.Due
 	}
-	return !c.state.EventClock && c.Arrived <= d.Due || c.EventTime != 0 && c.EventTime <= d.EventDue
+	return c.EventTime <= d.EventDue || c.Arrived <= min(d.Due, d.EventDue) // an event time after the arrival is that of a fast clock
 }
 
 func (c *check) deadline(rule int, key string) int {
@@ -106,8 +112,12 @@ func (c *check) close(rule int, key string) {
 	} else {
 		c.state.Late |= bit
 	}
-	if met == d.Overdue && !d.Unreported { // it was reported and is met, or is missed and was not reported yet
-		c.findLate(d).Withdrawn = met
+	if met != d.Overdue || d.Unreported {
+		return
+	}
+	f := c.findLate(d) // it was reported and is met, or is missed and was not reported yet
+	if f.Withdrawn = met; !met && c.EventTime != 0 {
+		f.Deadline = timestamppb.New(time.Unix(0, min(d.Due, d.EventDue)))
 	}
 }
 
