@@ -232,6 +232,14 @@ func TestMigrationOfACutHistory(t *testing.T) {
 	w.want("rules", []any{moves[0].Unchecked, res.Findings.Rules(rules.Broken), unchecked}, "[true [few covered] [once soon]]")
 }
 
+func TestAChangedRuleStaysUncheckedWhileItsTotalsAreUnknown(t *testing.T) {
+	w := newTills(t, byName+withRules(covered, "{name: small, action: take, require: data.n < 9}"))
+	w.begin("a", "put 5", "take 1,50")
+	w.migrate(byName + withRules("{name: covered, action: take, require: sum.take.n + data.n <= sum.put.n + 1}", "{name: small, action: take, require: data.n < 8}"))
+	_, _, unchecked := w.view("a").Rules()
+	w.want("unchecked", unchecked, "[covered]")
+}
+
 func TestMigratedDeadlines(t *testing.T) {
 	w := newTills(t, byName+withRules(lockSoon))
 	w.begin("a", "put")

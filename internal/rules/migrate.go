@@ -137,13 +137,17 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(uint32(a.Rule), uint32(b.Rule))) // as Check opens them
 	})
 	for _, r := range c.to.rules {
+		lacking := (state.Incomplete|state.Full)&r.bit() != 0 || lacksData(state.Totals, r)
+		if lacking { // a changed rule that was unchecked stays so while its totals are unknown
+			state.Unchecked |= c.moved(p.State.GetUnchecked()) & r.bit()
+		}
 		if !c.rebuilds(r) {
 			continue
 		}
 		if len(r.Expect) > 0 && (p.First > 1 || replayed.Unchecked&r.bit() != 0) { // no later step would show that a deadline is missing
 			state.Unchecked |= r.bit()
 		}
-		m.Unchecked = m.Unchecked || (state.Unchecked|state.Incomplete|state.Full)&r.bit() != 0 || lacksData(state.Totals, r)
+		m.Unchecked = m.Unchecked || lacking || state.Unchecked&r.bit() != 0
 	}
 	if proto.Size(state) > 0 {
 		m.State = state
