@@ -25,6 +25,7 @@ func Lint(s *spec.Specification) []spec.Finding {
 		if r.Require != "" {
 			l.unguardedLast(r, code[i])
 			l.condition(r, code[i])
+			l.ownStep(r, code[i])
 		} else {
 			l.deadline(r)
 		}
@@ -71,6 +72,26 @@ func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
 		l.add(spec.Warning, "CONSTANT_RULE", "write fields like data.amount, without quotes", "rule %q has the same result for every step", r.Name)
 	case len(r.Per) > 0:
 		l.add(spec.Warning, "PER_WITHOUT_TOTALS", "remove per", "rule %q has per, but no count, sum or last to keep apart", r.Name)
+	}
+}
+
+// ownStep reports a condition that seems to take its own step for a part of a sum or a count.
+func (l *linter) ownStep(r spec.Rule, code []*typesv1.Instruction) {
+	if len(r.Actions) != 1 {
+		return
+	}
+	for i, in := range code {
+		switch rest := code[i+1:]; {
+		case in.Action != r.Actions[0]:
+		case in.Op == "sum" && !slices.ContainsFunc(code, func(o *typesv1.Instruction) bool { return o.Op == "data" }):
+			l.add(spec.Warning, "SUM_WITHOUT_OWN_STEP", fmt.Sprintf("a sum has only earlier steps: add data.%s to it", in.Field),
+				"rule %q does not look at the %q of the %q that it checks", r.Name, in.Field, in.Action)
+			return
+		case in.Op == "count" && len(rest) > 1 && rest[0].Op == "const" && rest[0].Literals[0] == "1" && rest[1].Op == "<=":
+			l.add(spec.Warning, "COUNT_ALLOWS_TWO", "a count has only earlier steps: write == 0 for once, or < 2 for twice",
+				"rule %q allows %q twice", r.Name, in.Action)
+			return
+		}
 	}
 }
 
