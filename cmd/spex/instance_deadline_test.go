@@ -23,10 +23,10 @@ func TestInstanceShowsDeadlines(t *testing.T) {
 	}{
 		{"none", &spexv1.Instance{}, nil, ""},
 		{"to come", &spexv1.Instance{Deadline: at}, []string{"deadline 2026-01-02 03:04:05.000Z"}, ""},
-		{"passed", &spexv1.Instance{Deadline: at, TimedOut: true}, []string{"timed out no step came until 2026-01-02 03:04:05.000Z"}, "timed out"},
+		{"passed", &spexv1.Instance{Deadline: at, TimedOut: true}, []string{"timed out at 2026-01-02 03:04:05.000Z"}, "timed out"},
 		{"pruned", &spexv1.Instance{PruneAt: at}, []string{"pruned after 2026-01-02 03:04:05.000Z"}, ""},
 		{"both", &spexv1.Instance{Deadline: at, PruneAt: at, OffModel: true, TimedOut: true},
-			[]string{"timed out no step came until 2026-01-02 03:04:05.000Z", "pruned after 2026-01-02 03:04:05.000Z"}, "off the model, timed out"},
+			[]string{"timed out at 2026-01-02 03:04:05.000Z", "pruned after 2026-01-02 03:04:05.000Z"}, "off the model, timed out"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var b strings.Builder

@@ -142,7 +142,7 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 	l.Add("updated", time.Time(i.UpdatedAt))
 	switch deadline := time.Time(i.Deadline); {
 	case i.TimedOut:
-		l.Add("timed out", cli.Cell{Text: "no step came until " + cli.ShowTime(deadline), Style: cli.Warn})
+		l.Add("timed out", cli.Cell{Text: "at " + cli.ShowTime(deadline), Style: cli.Warn})
 	case !deadline.IsZero():
 		l.Add("deadline", deadline)
 	}

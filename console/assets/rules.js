@@ -23,9 +23,9 @@ const looks = {
 export const styleOfWord = word => looks[word]?.[0] || '';
 export const ruleMark = (word, text = word) => word ? mark(styleOfWord(word), text, looks[word]?.[1]) : null;
 
-// summary counts the rules with findings, in up to two phrases.
+// summary counts the rules with findings, in up to two phrases. The versions of a rule count as one.
 export const summary = rules => [[rules.filter(violations), 'violated'], [rules.filter(r => statusOf(r) === 'unchecked'), 'not always checked']]
-  .filter(([some]) => some.length).map(([some, words]) => `${count(some.length, 'rule')} ${words}`);
+  .filter(([some]) => some.length).map(([some, words]) => `${count(new Set(some.map(r => JSON.stringify([r.spec, r.rule.name]))).size, 'rule')} ${words}`);
 
 const lastOf = r => violations(r) ? r.counts.last_violation_time : r.counts.last_unchecked_time;
 // withFindings returns the rules that have found something: the violated ones, and the latest, first.

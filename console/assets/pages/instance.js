@@ -54,11 +54,11 @@ export function view({ instance: i, steps, held, lost, first_kept_seq: first, ne
   return h('div', null,
     h('p.crumbs', null, h('a', { href: link(['instances']) }, 'Instances'), ' / ', i.spec ? h('a', { href: specLink(i.spec, i.spec_version) }, name(i.spec)) : null),
     headline(i.overdue_rules.length ? 'violates' : styleOf(i), name(i.id), [
-      styleOf(i) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.conformance === 'ok' && !i.overdue_rules.length && !i.unchecked_rules.length ? 'Each step of its history is ok. ' : null,
+      styleOf(i) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.timed_out ? 'It has timed out. ' : i.conformance === 'ok' && !i.overdue_rules.length && !i.unchecked_rules.length ? 'Each step of its history is ok. ' : null,
       ['broken', 'overdue', 'unchecked'].map(rules),
       'It is in ', h('b', null, name(i.state || 'no state yet')), ', last step ', ago(steps.length ? new Date(timeOf(steps.at(-1))).toISOString() : i.updated_at), '.']),
     !odd && i.run_violation ? h('p.explanation', null, name(i.run_violation.explanation)) : null,
-    facts([['Began', moment(steps[0]?.seq === '1' ? timeOf(steps[0]) : i.created_at)], ['Took', duration(steps.length ? timeOf(steps.at(-1)) - timeOf(steps[0]) : 0)], ['Steps', i.seq], i.deadline && ['Next step due', moment(i.deadline)],
+    facts([['Began', moment(steps[0]?.seq === '1' ? timeOf(steps[0]) : i.created_at)], ['Took', duration(steps.length ? timeOf(steps.at(-1)) - timeOf(steps[0]) : 0)], ['Steps', i.seq], i.deadline && [i.timed_out ? 'Timed out' : 'Times out', moment(i.deadline)],
       ...Object.entries(i.meta).slice(0, 12).map(([k, v]) => [name(k), name(v)])]),
     held?.length ? h('p', null, `${count(held.length, 'step')} waits for others that have not arrived: `, held.slice(0, 5).map(s => name(s.action)).flatMap((x, n) => n ? [', ', x] : [x])) : null,
     held.slice(0, 5).map(s => dataOf(s) && h('p', null, 'Held: ', h('b', null, name(s.action)), dataOf(s))),
