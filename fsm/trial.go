@@ -27,6 +27,8 @@ type Trial struct {
 	changes ruleChanges
 	// first is the first version since the specification was last deleted.
 	first uint64
+	// current is the instance of the last call of Begin.
+	current *record
 }
 
 // Try prepares a Trial with the model that the catalog would give a new version.

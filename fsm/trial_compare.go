@@ -81,11 +81,15 @@ func (j *judged) forbidden(as string, skip func(rule string) bool) []Difference 
 	if j.transition != conformance.Forbidden {
 		return list
 	}
-	d := Difference{Kind: as, Seq: j.Seq, Transition: model.Transition{From: j.From, Action: j.Action, To: j.State}, Why: j.Judgement.GetExplanation()}
+	return append(list, Difference{Kind: as, Seq: j.Seq, Transition: model.Transition{From: j.From, Action: j.Action, To: j.State}, Why: j.whyForbidden()})
+}
+
+// whyForbidden explains a forbidden transition.
+func (j *judged) whyForbidden() string {
 	if j.Proof != nil {
-		d.Why = j.Proof.GetExplanation()
+		return j.Proof.GetExplanation()
 	}
-	return append(list, d)
+	return j.Judgement.GetExplanation()
 }
 
 // timeout describes the timeout after the step.

@@ -1,0 +1,106 @@
+package fsm
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/spexio/spex/fsm/reports"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// NewTrial prepares a Trial for instances that come from an event log, with the model that a compiled specification gets in an empty cluster. Such a model is the
+// specification itself or still learns, so no step awaits a verdict, and Judge and Stop stay unset.
+func NewTrial(def *typesv1.Specification) (*Trial, error) {
+	t, err := NewCatalog().Try("", &statev1.Introduction{Specification: def})
+	if err != nil {
+		return nil, err
+	}
+	t.spec.namedFrontiers() // it would refuse the limit below
+	t.spec.definition.HistoryLimit, t.spec.rules.prune = math.MaxInt32, 0
+	t.shard.now, t.shard.applied = 1, 1
+	return t, nil
+}
+
+// Begin begins the next instance: in a state, or in the initial one if that is empty. It leaves out what only a cluster needs, such as
+// request ids. After a refusal there is no instance.
+func (t *Trial) Begin(id, state string, adopt bool, meta map[string]string, eventTime int64, eventClock bool) (refusal *Error) {
+	s, key := t.shard, Key{ID: id}
+	req := request{kind: requests.Init, given: given{eventTime: eventTime}, arrived: s.now}
+	if adopt {
+		req.kind = requests.Step
+		refusal = s.observe(key, nil, &statev1.Step{Key: key.Proto(), ToState: state, Observation: &statev1.Observation{
+			Mode: statev1.Observation_MODE_SNAPSHOT, Spec: t.spec.key.Name, SpecVersion: t.spec.key.Version, Meta: string(rules.DataOf(meta)), EventClock: eventClock,
+		}}, req).Err
+		t.current = s.record(key)
+		return refusal
+	}
+	next := s.nextRecord(key, nil, t.spec, meta, eventClock)
+	if t.current != nil {
+		next.live.history.steps = t.current.live.history.steps.Recycled()
+	}
+	t.current = next
+	return s.storeStep(next, t.spec, model.Init(cmp.Or(state, t.spec.definition.GetInitialState())), req).Err
+}
+
+// Step applies a step to the instance of Begin. It needs neither a key nor a request id.
+func (t *Trial) Step(c *statev1.Step) (refusal *Error) {
+	s, rec := t.shard, t.current
+	req := stepRequest(c, requests.Body{}, causes{}, s.now)
+	if c.GetObservation() != nil {
+		return s.observe(rec.key, rec, c, req).Err
+	}
+	return s.takeStep(rec.key, rec, c, req).Err
+}
+
+// Checked is a step about which End has something to say.
+type Checked struct {
+	StepView
+	// Forbidden says why the specification forbids the transition, whatever rules say. It is empty if it does not.
+	Forbidden string
+}
+
+// End forgets the instance of Begin. Before that, it lets the deadlines before an event time pass, unless that is 0, and calls visit for
+// each step that is not ok or has findings, in order.
+func (t *Trial) End(quietUntil int64, visit func(*Checked)) {
+	s, rec := t.shard, t.current
+	if quietUntil != 0 && rec.live.rules.GetEventClock() && len(rec.live.rules.GetDeadlines()) > 0 {
+		rec = s.expireRulesAt(rec, quietUntil)
+	}
+	in := rec.live
+	var view *InstanceView
+	for seq := uint64(1); seq <= in.seq; seq++ {
+		if st := in.history.at(seq); st.verdict == typesv1.Verdict_VERDICT_OK && st.judgement == nil && st.findings == nil && in.trail.provedBy(seq) == nil {
+			continue
+		}
+		if view == nil {
+			view = s.viewOf(rec)
+		}
+		j := judgedAt(view, seq)
+		c := Checked{StepView: j.StepView}
+		if j.transition == conformance.Forbidden {
+			c.Forbidden = j.whyForbidden()
+		}
+		visit(&c)
+	}
+	s.unschedule(rec.key, in)
+	s.remove(rec)
+	s.records.recent = s.records.recent[:0]
+	if s.reports.Last() > maxTrialReports {
+		s.reports = reports.New()
+		s.outbox.Clear()
+	}
+}
+
+// maxTrialReports bounds the reports of a Trial, which nobody reads.
+const maxTrialReports = 256
+
+// Tallies returns how often each transition of the model happened.
+func (t *Trial) Tallies() []*statev1.Tally {
+	return t.shard.Tallies(t.spec.key, false, time.Unix(0, t.shard.now))
+}
