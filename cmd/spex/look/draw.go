@@ -1,18 +1,14 @@
 package look
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/atomicfile"
-	"github.com/spexio/spex/lts/draw"
+	"github.com/spexio/spex/internal/graphsvg"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -20,12 +16,6 @@ var views = map[string]spexv1.GraphView{
 	"all":        spexv1.GraphView_GRAPH_VIEW_UNSPECIFIED,
 	"main":       spexv1.GraphView_GRAPH_VIEW_MAIN,
 	"deviations": spexv1.GraphView_GRAPH_VIEW_DEVIATIONS,
-}
-
-var marks = map[spexv1.GraphMark]draw.Mark{
-	spexv1.GraphMark_GRAPH_MARK_NEVER:    draw.Never,
-	spexv1.GraphMark_GRAPH_MARK_VIOLATES: draw.Violates,
-	spexv1.GraphMark_GRAPH_MARK_UNKNOWN:  draw.Unknown,
 }
 
 // NewDrawCommand returns the command spex model draw.
@@ -56,7 +46,7 @@ deviations with the ways that lead to them.`,
 				if g.GetShown() < g.GetTotal() {
 					a.Notef("%d of %d kinds of steps, with %.0f %% of all steps", g.GetShown(), g.GetTotal(), 100*g.GetShare())
 				}
-				write := func(w io.Writer) error { return writeGraph(cmd.Context(), w, args[0], g) }
+				write := func(w io.Writer) error { return graphsvg.Write(cmd.Context(), w, args[0], g) }
 				if path == "-" {
 					return write(a.Stdout)
 				}
@@ -68,41 +58,4 @@ deviations with the ways that lead to them.`,
 	cmd.Flags().Uint64Var(&req.SpecVersion, "spec-version", 0, "version of the specification (default: the newest)")
 	cmd.Flags().StringVar(&path, "out", path, "`file` for the picture, or - for standard output")
 	return cmd
-}
-
-// writeGraph writes a graph as SVG.
-func writeGraph(ctx context.Context, w io.Writer, title string, g *spexv1.GetGraphResponse) error {
-	c := draw.Chart{Initial: -1}
-	index := make([]int, len(g.GetStates()))
-	for i, s := range g.GetStates() {
-		if index[i] = len(c.States); s.GetName() == "" { // draw.Draw adds the beginning itself
-			index[i] = -1
-			continue
-		}
-		c.States = append(c.States, draw.State{Name: s.GetName()})
-	}
-	for _, l := range g.GetLines() {
-		if int(max(l.GetFrom(), l.GetTo())) >= len(index) || index[l.GetTo()] < 0 {
-			return errors.New("the server sent a line that has no state at its end: upgrade the server or this program")
-		}
-		from, to := index[l.GetFrom()], index[l.GetTo()]
-		if from < 0 && c.Initial < 0 {
-			c.Initial = to
-			continue
-		}
-		m := draw.Move{From: max(from, 0), To: to, Mark: marks[l.GetMark()]}
-		for _, a := range l.GetActions() {
-			m.Weight += float64(a.GetCount())
-			// The label is empty where the action has the name of the state to which it leads.
-			m.Actions = append(m.Actions, strings.TrimSpace(fmt.Sprintf("%s %d", a.GetLabel(), a.GetCount())))
-		}
-		if from >= 0 {
-			c.Moves = append(c.Moves, m)
-		}
-	}
-	d, err := draw.Draw(ctx, c)
-	if err != nil {
-		return err
-	}
-	return d.WriteSVG(w, title)
 }
