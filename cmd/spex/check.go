@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -24,7 +26,7 @@ func newCheckCommand(a *cli.App) *cobra.Command {
 		Use:   "check [PATH]",
 		Short: "Check offline whether models are equivalent to their specifications",
 		Long: `Check whether implementation models are branching bisimilar to their
-specifications. No server is needed.
+specifications. No server is needed. To check an event log, see 'spex log check'.
 
 PATH is a .spex file or a directory of them, ./` + defaultModelDir + ` when it is not
 given. --specs names the YAML files of the specifications, or directories of them.
@@ -43,7 +45,12 @@ at different points).
 The command warns about models that are still learning and about specifications without
 a model. With --strict each of them makes the exit status 1.`,
 		Example: "  spex check models/ --specs specs/\n  spex check Elixir.Shop.Order.spex --specs specs/ --spec order",
-		Args:    cobra.MaximumNArgs(1),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 && namesLog(args[0]) {
+				return cli.Usagef("%s seems to be an event log, and this command checks models (.spex files): run 'spex log check %[1]s SPEC.yaml'", args[0])
+			}
+			return cobra.MaximumNArgs(1)(cmd, args)
+		},
 	}
 	flags := reportFlagsOf(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -76,6 +83,24 @@ a model. With --strict each of them makes the exit status 1.`,
 	cmd.Flags().StringVar(&pictures, "draw", "", "`directory` for pictures (SVG) of the models: what is forbidden, and what never happened, is marked")
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with status 1 also for learning models and for specifications without a model")
 	return cmd
+}
+
+// namesSpec reports whether a path has the ending of a specification.
+func namesSpec(path string) bool {
+	return slices.Contains([]string{".yaml", ".yml", ".mmd"}, strings.ToLower(filepath.Ext(path)))
+}
+
+// namesLog reports whether a path has the ending of an event log, and is neither a directory nor a model.
+func namesLog(path string) bool {
+	ending := strings.ToLower(filepath.Ext(path))
+	if !slices.Contains([]string{".csv", ".tsv", ".txt", ".log", ".xes", ".xlsx", ".json", ".jsonl", ".ndjson", ".gz", ".zip"}, ending) {
+		return false
+	}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return false
+	}
+	_, err := decodeFile(path)
+	return err != nil
 }
 
 // drawPictures draws the models that could be checked, if dir is not empty.

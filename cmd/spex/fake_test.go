@@ -188,6 +188,11 @@ func (f *fakeCluster) transitionLocked(req *spexv1.TransitionRequest) (*spexv1.S
 			"the next step of the instance %q gets seq %d, not %d", req.GetId(), in.info.GetSeq()+1, want)
 	}
 	t := spec.Transition{From: in.info.GetState(), Action: req.GetAction(), To: req.GetToState()}
+	for _, known := range f.specs[in.info.GetSpec()].spec.Transitions {
+		if t.To == "" && known.From == t.From && known.Action == t.Action {
+			t.To = known.To
+		}
+	}
 	resp := f.recordLocked(in, f.specs[in.info.GetSpec()], t, req.GetEventTime(), f.tickLocked())
 	f.requests[req.GetRequestId()] = resp
 	return f.againLocked(resp, ""), nil

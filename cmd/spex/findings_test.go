@@ -5,10 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/eventlog"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 const tabSpec = `
@@ -128,9 +126,9 @@ func TestEndOfAnXESFileIsKnownBeforeItsCases(t *testing.T) {
 	}
 	defer log.Close()
 	for now, want := range map[int]int{2020: 2015, 2010: 2010} { // no log ends in the future
-		var c logClock
+		c := logClock{wanted: true}
 		a := &cli.App{Now: func() time.Time { return time.Date(now, 1, 1, 0, 0, 0, 0, time.UTC) }}
-		err := c.prepare(t.Context(), a, &client.Specification{Timeouts: []*typesv1.StateTimeout{{}}}, log, "log.xes", replayFlags{})
+		err := c.prepare(t.Context(), a, log, "log.xes", &stepFlags{})
 		if c.see(eventlog.Case{}, true); err != nil || c.end.Year() != want {
 			t.Errorf("in %d the log ends at %v, %v", now, c.end, err)
 		}

@@ -23,6 +23,11 @@ func TestGettingStarted(t *testing.T) {
 	followPage(t, "docs/getting-started.md", 16)
 }
 
+func TestEventLogsPage(t *testing.T) {
+	long.Only(t)
+	followPage(t, "docs/logs.md", 4)
+}
+
 func TestREADME(t *testing.T) {
 	long.Only(t)
 	followPage(t, "README.md", 3)

@@ -244,6 +244,7 @@ var hostileCommands = map[string][]string{
 	"spex model list":           {},
 	"spex model reject":         {"a", "b --[c]-> " + allowed, "--owner", "b", "--reason", "c"},
 	"spex model seal":           {"a"},
+	"spex log check":            {"LOG", "FILE", "--actions-only"},
 	"spex log info":             {"LOG", "--case", "case", "--activity", "activity"},
 	"spex replay":               {"LOG", "--spec", "a", "--case", "case", "--activity", "activity"},
 	"spex spec apply":           {"FILE"},

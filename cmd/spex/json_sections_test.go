@@ -42,6 +42,7 @@ var jsonCommands = []jsonSection{
 	{"ingest", "main.ingestJSON", ""},
 	{"ingest --dry-run", "main.mappedStepJSON", "There is one for each step, **on its own line**, written immediately."},
 	{"log info", "main.logInfoJSON", ""},
+	{"log check", "main.logCheckJSON", ""},
 	{"replay", "main.replayJSON", ""},
 	{"ingest drop-slot", "main.droppedSlotsJSON", ""},
 	{"check", "main.checkJSON", ""},

@@ -16,9 +16,9 @@ import (
 func newLogCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "log COMMAND",
-		Short: "Inspect event logs",
-		Long:  "Inspect event logs in files. No server is needed.",
-	}, newLogInfoCommand(a))
+		Short: "Check and inspect event logs",
+		Long:  "Check and inspect event logs in files. No server is needed.",
+	}, newLogCheckCommand(a), newLogInfoCommand(a))
 }
 
 func newLogInfoCommand(a *cli.App) *cobra.Command {

@@ -1,10 +1,10 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/logfile"
+	"github.com/spexio/spex/internal/logcheck"
 	"github.com/spexio/spex/internal/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -30,15 +31,12 @@ const (
 
 // replayFlags are the flags of replay.
 type replayFlags struct {
-	log         logfile.Flags
+	stepFlags
 	spec        string
 	concurrency int
 	fail        bool
-	actions     bool
 	live        bool
-	// end is the time that until names.
-	until string
-	end   time.Time
+	continues   bool
 }
 
 func newReplayCommand(a *cli.App) *cobra.Command {
@@ -46,31 +44,15 @@ func newReplayCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay LOG",
 		Short: "Check the conformance of an event log, with each case as an instance",
-		Long: `Feed an event log (CSV, .xlsx or XES) to the cluster: each case becomes an instance
-of the specification, and each of its events a step. The steps have the order of their
-times, or that of the file if the times are equal; in XES they have the order of the file.
-The state after a step is the activity, unless --state names a column, or --actions-only
-leaves it to the specification.
+		Long: `Feed an event log to the cluster: each case becomes an instance of the specification, and
+each of its events a step. 'spex log check' gives the same results without a server.
 
 The summary counts the events by conformance. It also has the timeouts, and for each rule
 the cases in which it was broken, overdue or unchecked.
-
-Deadlines count by the times of the log, which ends with its latest event or at --until:
-a deadline after that is still open. Afterwards, only transition_timeout also passes by the
-clock of the cluster. To import instances that programs will continue, give --live: all
-their deadlines then count from the replay.
-
-The fields that the specification declares under data are read from the columns with their
-names (XES: attributes of the event). A field becomes metadata if rules read it as meta.NAME,
-or if its column is case:NAME (XES: an attribute of the trace). --data field=column and
---meta field=column name other columns. An empty cell is no value.
-
-An event __initialisation__ says when its case began, and with --state in which
-state; it is not counted. Cases without one begin in the initial state of the
-specification.
-Each --meta names a column (XES: an attribute of the trace) that is kept with the
-instance, under the name of the column or as key=column says; the first row of a case
-that has a value counts.
+` + stepsHelp + `
+After the replay, only transition_timeout also passes by the clock of the cluster. To import
+instances that programs will continue, give --live: all their deadlines then count from
+the replay.
 
 Cases are spread over --concurrency workers; the steps of a case stay in order.
 The ids of the requests follow from the case and the position of the event, so the
@@ -78,30 +60,30 @@ command can be run again, even after it was killed half way: no step is recorded
 If the log has changed since, the command names the event that differs: give --prefix, or
 delete the instance, and replay again.
 
+With --continue, the log is a later export: a case whose instance exists goes on after its
+last step. Events that the instance has already, with the same times, count once. A case is
+refused if it has a new event that belongs before that last step.
+
 Unless --timeout is given, a request is retried for up to a minute. Name several
 servers with --addr, so that the replay continues when one of them is down.
 ` + logfile.Help,
-		Example: "  spex replay orders.csv --spec order --case order_id --activity status --timestamp at",
+		Example: "  spex replay orders.csv --spec order\n  spex replay orders-tuesday.csv --spec order --continue",
 		Args:    cli.ExactArgs("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("timeout") {
 				a.Options.Timeout = max(a.Options.Timeout, replayTimeout)
 			}
-			return runReplay(cmd.Context(), a, args[0], f)
+			return runReplay(cmd, a, args[0], f)
 		},
 	}
-	f.log.Register(cmd)
+	f.register(cmd)
 	cmd.Flags().StringVar(&f.spec, "spec", "", "specification of the instances (required)")
 	cmd.Flags().StringVar(&f.log.Prefix, "prefix", "", "`text` before the case in the id of the instance")
-	cmd.Flags().StringArrayVar(&f.log.Meta, "meta", nil, "`column` kept as metadata of the instance, or key=column; repeatable")
-	cmd.Flags().StringArrayVar(&f.log.Data, "data", nil, "`column` kept as data of each step, or field=column; repeatable (default: the fields that the specification declares)")
-	cmd.Flags().StringVar(&f.until, "until", "", "`time` until which the log is complete, for deadlines (default: that of its latest event)")
+	cmd.Flags().BoolVar(&f.continues, "continue", false, "the log is a later export: cases go on after the steps that their instances have")
 	cmd.Flags().BoolVar(&f.live, "live", false, "the instances go on: deadlines count from now, by the clock of the cluster")
 	cmd.MarkFlagsMutuallyExclusive("live", "until")
 	cmd.Flags().IntVar(&f.concurrency, "concurrency", 256, "cases in flight at a time")
 	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 when a step is not ok, a rule is overdue, or for a timeout that on_error rejects")
-	cmd.Flags().BoolVar(&f.actions, "actions-only", false, "the log has no states: the specification says where each activity leads")
-	cmd.MarkFlagsMutuallyExclusive("actions-only", "state")
 	return cmd
 }
 
@@ -113,20 +95,21 @@ func (f *replayFlags) check() error {
 		return cli.Usagef("--concurrency must be from 1 to %d", maxConcurrency)
 	}
 	if err := spec.CheckSpecName("--spec", f.spec); err != nil {
-		return cli.Usagef("%v", err)
+		return cli.Usagef("%v%s", err, f.fileHint())
 	}
-	if f.until != "" {
-		var err error
-		if f.end, err = f.log.ParseTime(f.until); err != nil {
-			return cli.Usagef("--until: %v", err)
-		} else if year := f.end.Year(); year < 1678 || year > 2261 {
-			return cli.Usagef("--until must be in the years 1678 to 2261")
-		}
-	}
-	return f.log.Check()
+	return f.stepFlags.check()
 }
 
-func runReplay(ctx context.Context, a *cli.App, path string, f replayFlags) error {
+// fileHint returns what to do if --spec seems to name a file, and otherwise "".
+func (f *replayFlags) fileHint() string {
+	if !namesSpec(f.spec) {
+		return ""
+	}
+	return fmt.Sprintf("; --spec takes the name of a specification that a cluster has: to check a log against a file, without a server, run 'spex log check LOG %s'", f.spec)
+}
+
+func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error {
+	ctx := cmd.Context()
 	if err := f.check(); err != nil {
 		return err
 	}
@@ -138,7 +121,9 @@ func runReplay(ctx context.Context, a *cli.App, path string, f replayFlags) erro
 	return a.WithQuietClient(ctx, replayAttempt, func(c *client.Client) error {
 		// Without this check, an unknown specification would fail every case.
 		definition, _, err := c.GetSpecification(ctx, f.spec, 0)
-		if err != nil {
+		if err != nil && f.fileHint() != "" && ctx.Err() == nil {
+			return cli.Usagef("%s%s", a.Describe(err), f.fileHint())
+		} else if err != nil {
 			return err
 		}
 		if len(definition.GetRules()) > 0 { // their programs show which fields are metadata
@@ -147,16 +132,23 @@ func runReplay(ctx context.Context, a *cli.App, path string, f replayFlags) erro
 			}
 		}
 		r := newReplayer(c, a.Namespace(), f.spec, definition, f.concurrency)
-		r.actionsOnly = f.actions
-		log.Declare(declaredFields(definition))
-		if err := r.clock.prepare(ctx, a, definition, log, path, f); err != nil {
+		r.continues = f.continues
+		if r.reading, err = f.reading(cmd, definition, log); err != nil {
+			return err
+		}
+		r.clock.wanted = !f.live && logcheck.HasDeadlines(definition)
+		if err := r.clock.prepare(ctx, a, log, path, &f.stepFlags); err != nil {
 			return err
 		}
 		started := a.Now()
 		bar := a.StartProgress(func() string { return r.progress(a.Now().Sub(started)) })
-		runErr := r.run(ctx, log.Cases())
+		runErr := asUsage(r.run(ctx, r.reading.Cases()))
+		if selects := []string{"where", "from", "to", "skip-cases", "max-cases"}; runErr == nil && f.continues && !slices.ContainsFunc(selects, cmd.Flags().Changed) {
+			runErr = r.expireOthers(ctx, f.log.Prefix)
+		}
 		bar.Stop()
 		logfile.PrintNotes(a, log)
+		r.noteReading(a, log)
 		out := r.summary(a.Now().Sub(started))
 		return reportReplay(a, r, out, f, runErr)
 	})
@@ -177,7 +169,7 @@ func reportReplay(a *cli.App, r *replayer, out replayJSON, f replayFlags, runErr
 		}
 		return runErr
 	}
-	timed := r.clock.on() && hasTimeouts(r.definition)
+	timed := r.clock.on() && logcheck.HasTimeouts(r.definition)
 	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawReplay(w, p, out, f.spec, timed) }); err != nil {
 		return err
 	}
@@ -187,8 +179,9 @@ func reportReplay(a *cli.App, r *replayer, out replayJSON, f replayFlags, runErr
 	if n := r.gone.Load(); n > 0 {
 		a.Warnf("the summary lacks the rules and timeouts of %s that the cluster has deleted or pruned: replay with another --prefix", cli.Plural(n, "case"))
 	}
-	r.clock.note(a)
-	r.warnWithoutValue(a, f.log)
+	r.clock.note(a, " For instances that go on, replay with --live.")
+	r.values.warn(a, f.log, r.definition)
+	r.noteCases(a)
 	if n := r.initDeviations.Load(); n > 0 {
 		a.Warnf("%s deviated too; they are not counted as events", cli.Plural(n, "initialisation"))
 	}

@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logcheck"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -19,14 +22,19 @@ const maxGenerations = 100
 // caseRun is one attempt to record a case.
 type caseRun struct {
 	replayer *replayer
-	eventlog.Case
+	logcheck.Plan
 	// generation is part of the request ids; see replayRequestID.
 	generation uint64
-	// incarnation is the one that the initialisation created, now or in an earlier replay.
+	// incarnation is the one that the initialisation created, now or in an earlier replay. state is the state of the instance before
+	// the steps of this run.
 	incarnation uint64
-	// recorded is how many events were recorded.
+	state       string
+	// begun is set once the instance exists, and recorded is how many steps of the plan were recorded.
+	begun    bool
 	recorded int
-	tally    tally
+	// later is set if the case could go on after the steps of an earlier replay.
+	later bool
+	tally tally
 }
 
 // tally counts the recorded steps of a case.
@@ -36,7 +44,9 @@ type tally struct {
 	fine, unseen, unclear, forbidden int64
 	// forgotten counts steps whose verdict the cluster no longer keeps.
 	forgotten int64
-	pending   []*spexv1.TransitionRequest
+	// repeated counts the events that --continue found stored.
+	repeated int64
+	pending  []*spexv1.TransitionRequest
 }
 
 // add adds the steps of a case to the counts of the replay.
@@ -49,6 +59,7 @@ func (r *replayer) add(t *tally) {
 	r.unclear.Add(t.unclear)
 	r.forbidden.Add(t.forbidden)
 	r.initDeviations.Add(t.initDeviations)
+	r.repeated.Add(t.repeated)
 	r.pending.addForgotten(t.forgotten)
 	r.pending.add(t.pending...)
 }
@@ -60,22 +71,54 @@ func (r *replayer) add(t *tally) {
 // replay, and the instance of that replay was deleted, playCase begins again with other ids.
 func (r *replayer) playCase(ctx context.Context, c eventlog.Case) error {
 	defer r.done.Add(1)
-	run := caseRun{replayer: r, Case: c}
-	err := run.play(ctx)
-	for errors.Is(err, client.ErrRequestIDReused) && run.generation < maxGenerations && run.deleted(ctx) {
-		run = caseRun{replayer: r, Case: c, generation: run.generation + 1}
-		err = run.play(ctx)
+	run := caseRun{replayer: r}
+	err := run.play(ctx, c)
+	for run.generation < maxGenerations && run.metDeleted(ctx, err) {
+		run = caseRun{replayer: r, generation: run.generation + 1}
+		err = run.play(ctx, c)
 	}
+	r.errs.Add(int64(len(c.Events) - run.finish()))
 	r.add(&run.tally)
 	if err == nil {
-		return r.readFindings(ctx, c.ID)
+		return r.examine(ctx, &run)
 	}
-	r.errs.Add(int64(len(c.Events) - run.recorded))
 	if isTemporary(err) || errors.Is(err, client.ErrFeatureLevel) || ctx.Err() != nil {
 		return fmt.Errorf("case %q: %w", c.ID, err)
 	}
 	r.problems.add(run.problem(ctx, err))
 	return nil
+}
+
+// finish counts the events that needed no step. It returns how many events the run is done with.
+func (c *caseRun) finish() int {
+	if !c.begun {
+		return 0
+	}
+	reached := c.Reached(c.recorded)
+	stepless := int64(reached)
+	for i := range c.recorded {
+		if c.Counts(i) {
+			stepless--
+		}
+	}
+	c.tally.ok, c.tally.fine = c.tally.ok+stepless, c.tally.fine+stepless
+	return reached
+}
+
+// examine collects what there is to say about a case that was recorded.
+func (r *replayer) examine(ctx context.Context, c *caseRun) error {
+	if c.Start.Adopted && c.After == 1 {
+		r.adopted.Add(1)
+	}
+	if c.later {
+		r.shifted.Add(1)
+	}
+	if c.tally.forbidden > 0 && c.After == 1 {
+		if err := r.ties.add(r.reading, c.Case, r.clock.end); err != nil {
+			return err
+		}
+	}
+	return r.readFindings(ctx, c.ID)
 }
 
 // readFindings collects the findings about a case, if the specification can have any.
@@ -91,12 +134,23 @@ func (r *replayer) readFindings(ctx context.Context, id string) error {
 	return nil
 }
 
-// play records the case, as far as the cluster accepts it.
-func (c *caseRun) play(ctx context.Context) error {
-	if err := c.begin(ctx); err != nil {
-		return err
+// play records a case, as far as the cluster accepts it.
+func (c *caseRun) play(ctx context.Context, one eventlog.Case) error {
+	c.Plan = c.replayer.reading.Plan(one)
+	if c.replayer.continues {
+		if err := c.resume(ctx); err != nil {
+			return err
+		}
 	}
-	for c.recorded < len(c.Events) {
+	if !c.begun {
+		if err := c.beginAnew(ctx); err != nil {
+			return err
+		}
+	}
+	if c.recorded == len(c.Steps) {
+		return c.replayer.expire(ctx, c.ID, c.state, c.Seq(c.recorded))
+	}
+	for c.recorded < len(c.Steps) {
 		if err := c.playChunk(ctx); err != nil {
 			return err
 		}
@@ -104,90 +158,112 @@ func (c *caseRun) play(ctx context.Context) error {
 	return nil
 }
 
-// deleted reports whether the instance that the initialisation created no longer exists.
-func (c *caseRun) deleted(ctx context.Context) bool {
+// errOtherIncarnation means that the cluster has answered about a deleted instance, whose request had the same id.
+var errOtherIncarnation = errors.New("the instance was deleted and begun again too often")
+
+// metDeleted reports whether a run failed because its request ids are those of a deleted instance.
+func (c *caseRun) metDeleted(ctx context.Context, err error) bool {
+	if !errors.Is(err, client.ErrRequestIDReused) {
+		return errors.Is(err, errOtherIncarnation)
+	}
 	got, err := c.replayer.client.Get(ctx, c.ID)
 	if err != nil {
 		return errors.Is(err, client.ErrInstanceNotFound)
 	}
-	return c.incarnation != 0 && got.GetInstance().GetIncarnation() != c.incarnation
+	// A step that does not exist has not used the id.
+	return c.incarnation != 0 && (got.GetInstance().GetIncarnation() != c.incarnation || c.begun && got.GetInstance().GetSeq() < c.Seq(c.recorded))
 }
-
-// initError marks the failure of an initialisation.
-type initError struct{ err error }
-
-func (e *initError) Error() string { return e.err.Error() }
-func (e *initError) Unwrap() error { return e.err }
 
 // requestID returns the request id of the step with a sequence number.
 func (c *caseRun) requestID(seq uint64) string {
 	return replayRequestID(c.replayer.namespace, c.replayer.spec, c.ID, seq, c.generation)
 }
 
-// begin initialises the instance of a case.
-func (c *caseRun) begin(ctx context.Context) error {
-	opts := []client.InitOption{client.WithRequestID(c.requestID(1))}
-	switch {
-	case c.Begin != nil:
-		opts = append(opts, client.WithInitialState(c.Begin.State))
-		if !c.Begin.Time.IsZero() {
-			opts = append(opts, client.WithEventTime(c.Begin.Time))
-		}
-	case len(c.Events) > 0 && !c.Events[0].Time.IsZero():
-		opts = append(opts, client.WithEventTime(c.Events[0].Time))
+// begin initialises or adopts the instance of a case. known is set if an earlier request had done so.
+func (c *caseRun) begin(ctx context.Context) (known bool, err error) {
+	timed, send := c.replayer.clock.on(), c.initialise
+	if c.Start.Adopted {
+		send = c.adopt
+	}
+	resp, err := send(ctx, timed)
+	if timed && !c.Start.Adopted && errors.Is(err, client.ErrFeatureLevel) {
+		c.replayer.clock.refused.Store(true)
+		return c.begin(ctx)
+	}
+	if failed(err) {
+		return errors.Is(err, client.ErrRequestIDReused) || errors.Is(err, client.ErrInstanceInUse), err
+	}
+	c.incarnation, c.state = resp.GetIncarnation(), cmp.Or(c.Start.State, resp.GetState())
+	if (&client.Event{Response: resp}).Deviates() {
+		c.tally.initDeviations++
+	}
+	return resp.GetDuplicate() || resp.GetEffect() == client.EffectUnchanged, nil
+}
+
+func (c *caseRun) initialise(ctx context.Context, timed bool) (*spexv1.StepResponse, error) {
+	opts := []client.InitOption{client.WithRequestID(c.requestID(1)), client.WithInitialState(c.Start.State)}
+	if !c.Start.Time.IsZero() {
+		opts = append(opts, client.WithEventTime(c.Start.Time))
 	}
 	if len(c.Meta) > 0 {
 		opts = append(opts, client.WithMeta(c.Meta))
 	}
-	timed := c.replayer.clock.on()
 	if timed {
 		opts = append(opts, client.WithEventClock())
 	}
-	resp, err := c.replayer.client.Init(ctx, c.replayer.spec, c.ID, opts...)
-	if timed && errors.Is(err, client.ErrFeatureLevel) {
-		c.replayer.clock.refused.Store(true)
-		return c.begin(ctx)
-	}
-	var deviation *client.DeviationError
-	if err != nil && !errors.As(err, &deviation) {
-		return &initError{err}
-	}
-	c.incarnation = resp.GetIncarnation()
-	if (&client.Event{Response: resp}).Deviates() {
-		c.tally.initDeviations++
-	}
-	return nil
+	return c.replayer.client.Init(ctx, c.replayer.spec, c.ID, opts...)
 }
 
-// playChunk records the next events of the case. It returns the error of the first one that was not
+// adopt needs no request id of its own, since it leaves a known instance as it is.
+func (c *caseRun) adopt(ctx context.Context, timed bool) (*spexv1.StepResponse, error) {
+	return c.replayer.send(ctx, &spexv1.TransitionRequest{
+		Id: c.ID, Snapshot: true, Spec: c.replayer.spec, ToState: c.Start.State, EventTime: timestampOf(c.Start.Time), Meta: c.Meta, EventClock: timed,
+	})
+}
+
+// send sends one request.
+func (r *replayer) send(ctx context.Context, req *spexv1.TransitionRequest) (*spexv1.StepResponse, error) {
+	results, err := r.client.TransitionBatch(ctx, []*spexv1.TransitionRequest{req})
+	if err != nil {
+		return nil, err
+	}
+	return results[0].GetResponse(), client.ResultError(results[0])
+}
+
+// failed reports whether an error means that a step was not recorded.
+func failed(err error) bool { return err != nil && !errors.As(err, new(*client.DeviationError)) }
+
+// timestampOf returns nil for the zero time.
+func timestampOf(t time.Time) *timestamppb.Timestamp {
+	if t.IsZero() {
+		return nil
+	}
+	return timestamppb.New(t)
+}
+
+// request returns the request for the i-th step of the plan.
+func (c *caseRun) request(i int) *spexv1.TransitionRequest {
+	s := c.Steps[i]
+	req := &spexv1.TransitionRequest{
+		Id: c.ID, FromState: s.From, Action: s.Action, ToState: s.To, RequestId: c.requestID(c.Seq(i)), ExpectedSeq: c.Seq(i),
+		EventTime: timestampOf(c.EventOf(i).Time), Data: c.Data(i).Map(),
+	}
+	if clock := &c.replayer.clock; i == len(c.Steps)-1 && clock.on() {
+		req.QuietUntil = timestampOf(clock.end)
+	}
+	return req
+}
+
+// playChunk records the next steps of the case. It returns the error of the first one that was not
 // recorded.
 func (c *caseRun) playChunk(ctx context.Context) error {
-	events := c.Events[c.recorded:min(c.recorded+replayBatch, len(c.Events))]
-	steps := make([]*spexv1.TransitionRequest, len(events))
-	for i, e := range events {
-		seq := sequence(c.recorded + i)
-		steps[i] = &spexv1.TransitionRequest{
-			Id:          c.ID,
-			Action:      e.Activity,
-			ToState:     e.State,
-			RequestId:   c.requestID(seq),
-			ExpectedSeq: seq,
-			Data:        e.Data.Map(),
-		}
-		if clock := &c.replayer.clock; c.recorded+i == len(c.Events)-1 && clock.on() && !clock.end.IsZero() {
-			steps[i].QuietUntil = timestamppb.New(clock.end)
-		}
-		if !e.Time.IsZero() {
-			steps[i].EventTime = timestamppb.New(e.Time)
-		}
-		if c.replayer.actionsOnly {
-			steps[i].ToState = ""
-		}
+	steps := make([]*spexv1.TransitionRequest, min(replayBatch, len(c.Steps)-c.recorded))
+	for i := range steps {
+		steps[i] = c.request(c.recorded + i)
 	}
 	results, batchErr := c.replayer.client.TransitionBatch(ctx, steps)
 	for i, result := range results {
-		var deviation *client.DeviationError
-		if err := client.ResultError(result); err != nil && !errors.As(err, &deviation) {
+		if err := client.ResultError(result); failed(err) {
 			// A temporary error of a step comes from the failure of the whole batch, whose error is
 			// more precise.
 			if batchErr != nil && isTemporary(err) {
@@ -195,8 +271,12 @@ func (c *caseRun) playChunk(ctx context.Context) error {
 			}
 			return err
 		}
+		if resp := result.GetResponse(); resp.GetDuplicate() && resp.GetIncarnation() != c.incarnation {
+			return errOtherIncarnation
+		} else if c.Counts(c.recorded) {
+			c.tally.count(resp, steps[i])
+		}
 		c.recorded++
-		c.tally.count(result.GetResponse(), steps[i])
 	}
 	if len(results) < len(steps) && batchErr == nil {
 		batchErr = fmt.Errorf("the server answered %d of %d steps", len(results), len(steps))
@@ -204,12 +284,15 @@ func (c *caseRun) playChunk(ctx context.Context) error {
 	return batchErr
 }
 
-// sequence returns the sequence number of the event with an index. The initialisation has number 1.
-func sequence(event int) uint64 { return uint64(event) + 2 }
+// judgedStep is a response, or a step of a history.
+type judgedStep interface {
+	GetConformance() string
+	GetVerdict() typesv1.Verdict
+}
 
-// count counts one recorded event. If its verdict is pending, count keeps the step, so that the replay
+// count counts one recorded event. If its verdict is pending, count keeps the request, so that the replay
 // can ask for the verdict again.
-func (t *tally) count(resp *spexv1.StepResponse, step *spexv1.TransitionRequest) {
+func (t *tally) count(resp judgedStep, step *spexv1.TransitionRequest) {
 	switch resp.GetConformance() {
 	case client.ConformanceOK:
 		t.fine++

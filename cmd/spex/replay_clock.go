@@ -9,7 +9,6 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/eventlog"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // logClock makes the times of a log decide about deadlines, in place of the clock of the cluster.
@@ -22,19 +21,15 @@ type logClock struct {
 	end time.Time
 	// latest returns the latest time that was read. It is nil if end was known before.
 	latest func() time.Time
-	// untimed counts the events without a time, and eventless the cases without an event.
-	untimed, eventless int64
+	// untimed counts the events without a time, and stepless the cases without a step that the cluster was too old to check.
+	untimed  int64
+	stepless atomic.Int64
 }
 
 func (c *logClock) on() bool { return c.wanted && !c.refused.Load() }
 
-func hasTimeouts(s *typesv1.Specification) bool {
-	return s.GetTransitionTimeout() != nil || len(s.GetTimeouts()) > 0
-}
-
-// prepare decides whether the clock is needed, and how the end of the log is found.
-func (c *logClock) prepare(ctx context.Context, a *cli.App, s *typesv1.Specification, log *eventlog.Log, path string, f replayFlags) error {
-	c.wanted = !f.live && (hasTimeouts(s) || slices.ContainsFunc(s.GetRules(), func(r *typesv1.Rule) bool { return len(r.GetExpect()) > 0 }))
+// prepare decides how the end of the log is found, if the clock is wanted.
+func (c *logClock) prepare(ctx context.Context, a *cli.App, log *eventlog.Log, path string, f *stepFlags) error {
 	if c.end = f.end; !c.wanted || !c.end.IsZero() {
 		return nil
 	}
@@ -59,9 +54,6 @@ func (c *logClock) see(one eventlog.Case, first bool) {
 	if first && c.latest != nil {
 		c.end = c.latest()
 	}
-	if len(one.Events) == 0 {
-		c.eventless++
-	}
 	for _, e := range one.Events {
 		if e.Time.IsZero() {
 			c.untimed++
@@ -69,8 +61,8 @@ func (c *logClock) see(one eventlog.Case, first bool) {
 	}
 }
 
-// note says how far deadlines were checked.
-func (c *logClock) note(a *cli.App) {
+// note says how far deadlines were checked. more follows the sentence about the end of the log.
+func (c *logClock) note(a *cli.App, more string) {
 	if c.refused.Load() {
 		a.Warnf("deadlines were not checked by the times of the log, since the cluster is too old for that: upgrade all nodes")
 	}
@@ -78,7 +70,7 @@ func (c *logClock) note(a *cli.App) {
 		return
 	}
 	if !c.end.IsZero() && c.latest != nil {
-		a.Notef("Deadlines count by the times of the log, until %s; --until gives another end. For instances that go on, replay with --live.", cli.ShowSecond(c.end))
+		a.Notef("Deadlines count by the times of the log, until %s; --until gives another end.%s", cli.ShowSecond(c.end), more)
 	}
 	if c.latest != nil && c.latest().After(c.end) {
 		a.Warnf("the log came through a pipe, and ends later than that: run the command again with --until %s", c.latest().UTC().Format(time.RFC3339))
@@ -86,7 +78,7 @@ func (c *logClock) note(a *cli.App) {
 	if c.untimed > 0 {
 		a.Warnf("deadlines were not checked for %s: times are missing in the log, or --timestamp has to name their column", cli.Plural(c.untimed, "event"))
 	}
-	if c.eventless > 0 {
-		a.Warnf("deadlines were not checked for %s without an event", cli.Plural(c.eventless, "case"))
+	if n := c.stepless.Load(); n > 0 {
+		a.Warnf("deadlines were not checked for %s without a new step, since the cluster is too old for that: upgrade all nodes", cli.Plural(n, "case"))
 	}
 }

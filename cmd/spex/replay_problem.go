@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,12 @@ import (
 // problem describes why a case stopped: which event, and what the user can do.
 func (c *caseRun) problem(ctx context.Context, err error) string {
 	reused := errors.Is(err, client.ErrRequestIDReused)
-	if errors.As(err, new(*initError)) {
+	switch {
+	case c.later:
+		return fmt.Sprintf("case %q has only events after the steps of an earlier replay, or repeats the last ones (line %d): give --continue if it goes on; if not, %s", c.ID, c.Events[0].Line, c.wayOut())
+	case errors.Is(err, errDoesNotFit):
+		return fmt.Sprintf("case %q (from line %d) %v; %s", c.ID, c.Start.Line, err, c.wayOut())
+	case !c.begun || c.recorded == len(c.Steps):
 		if reused {
 			return fmt.Sprintf("case %q was replayed before with another initial state or other metadata%s; %s", c.ID, c.beginLine(), c.wayOut())
 		}
@@ -26,7 +32,7 @@ func (c *caseRun) problem(ctx context.Context, err error) string {
 		}
 		return fmt.Sprintf("case %q stopped at its initialisation%s: %v%s", c.ID, c.beginLine(), err, hint)
 	}
-	event := fmt.Sprintf("event %d (line %d)", c.recorded+1, c.Events[c.recorded].Line)
+	event := fmt.Sprintf("event %d (line %d)", c.Steps[c.recorded].Event+1, c.EventOf(c.recorded).Line)
 	difference := ""
 	if reused || errors.Is(err, client.ErrSequenceMismatch) {
 		difference = c.difference(ctx, reused)
@@ -50,13 +56,17 @@ func (c *caseRun) beginLine() string {
 
 // wayOut tells how to replay a case that has changed.
 func (c *caseRun) wayOut() string {
-	id := c.ID
-	if strings.ContainsFunc(id, func(r rune) bool {
+	return "use --prefix to replay the log as new instances, or delete this one with 'spex instance delete " + shellWord(c.ID) + "'"
+}
+
+// shellWord quotes a name if a command line needs that.
+func shellWord(name string) string {
+	if strings.ContainsFunc(name, func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:", r)
 	}) {
-		id = strconv.Quote(id) // for the shell
+		return strconv.Quote(name)
 	}
-	return "use --prefix to replay the log as new instances, or delete this one with 'spex instance delete " + id + "'"
+	return name
 }
 
 // difference compares the first event that was not recorded with the step that the instance has in its
@@ -66,18 +76,21 @@ func (c *caseRun) difference(ctx context.Context, reused bool) string {
 	if c.replayer.problems.full() {
 		return ""
 	}
-	event, step := c.Events[c.recorded], c.recordedStep(ctx, sequence(c.recorded))
+	asked, step := c.request(c.recorded), c.recordedStep(ctx, c.Seq(c.recorded))
+	action := cmp.Or(asked.GetAction(), step.GetAction())
 	switch {
 	case step == nil:
 		return ""
-	case step.GetAction() != event.Activity:
-		return fmt.Sprintf(": the log has %q, the instance %q", event.Activity, step.GetAction())
-	case !c.replayer.actionsOnly && step.GetState() != event.State:
-		return fmt.Sprintf(": %q leads to %q in the log, and to %q in the instance", event.Activity, event.State, step.GetState())
-	case !maps.Equal(step.GetData(), event.Data.Map()):
-		return fmt.Sprintf(": %q has the data {%s} in the log, and {%s} in the instance", event.Activity, showData(event.Data.Map()), showData(step.GetData()))
+	case step.GetAction() != action:
+		return fmt.Sprintf(": the log has %q, the instance %q", action, step.GetAction())
+	case asked.GetAction() == "" && step.GetState() != asked.GetToState():
+		return fmt.Sprintf(": the log has the state %q, the instance %q", asked.GetToState(), step.GetState())
+	case asked.GetToState() != "" && step.GetState() != asked.GetToState():
+		return fmt.Sprintf(": %q leads to %q in the log, and to %q in the instance", action, asked.GetToState(), step.GetState())
+	case !maps.Equal(step.GetData(), asked.GetData()):
+		return fmt.Sprintf(": %q has the data {%s} in the log, and {%s} in the instance", action, showData(asked.GetData()), showData(step.GetData()))
 	case reused:
-		return fmt.Sprintf(": %q is the same, but --state or --actions-only was not", event.Activity)
+		return fmt.Sprintf(": %q is the same, but --state or --actions-only was not", action)
 	}
 	return ""
 }

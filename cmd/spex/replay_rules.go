@@ -10,8 +10,6 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/eventlog"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // replayRuleJSON is what a rule found in the cases of a replay.
@@ -22,26 +20,6 @@ type replayRuleJSON struct {
 	Unchecked int64  `json:"unchecked"` // cases in which it could not be checked
 	// violation and gap explain one finding each.
 	violation, gap string
-}
-
-// declaredFields returns the fields of a compiled specification, and where its rules look for them.
-func declaredFields(s *typesv1.Specification) []eventlog.Field {
-	ofCase, ofEvent := map[string]bool{}, map[string]bool{}
-	for _, r := range s.GetRules() {
-		for _, in := range r.GetProgram() {
-			if in.GetOp() == "meta" {
-				ofCase[in.GetField()] = true
-			} else {
-				ofEvent[in.GetField()] = true
-			}
-		}
-		for _, name := range r.GetPer() {
-			ofEvent[name] = true
-		}
-	}
-	return cli.MapSlice(s.GetData(), func(f *typesv1.DataField) eventlog.Field {
-		return eventlog.Field{Name: f.GetName(), Type: f.GetType(), OfCase: ofCase[f.GetName()], OfEvent: ofEvent[f.GetName()] || !ofCase[f.GetName()]}
-	})
 }
 
 // replayFindings collects what rules and timeouts found.

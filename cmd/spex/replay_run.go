@@ -10,8 +10,8 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logcheck"
 )
 
 const (
@@ -34,11 +34,12 @@ type replayer struct {
 	namespace   string
 	spec        string
 	concurrency int
-	// actionsOnly means that the specification determines the state after a step.
-	actionsOnly bool
-	definition  *client.Specification
-	clock       logClock
-	findings    replayFindings
+	// continues is set if cases go on after the steps of their instances.
+	continues  bool
+	reading    *logcheck.Reading
+	definition *client.Specification
+	clock      logClock
+	findings   replayFindings
 
 	cases, done, events, ok, still, not, errs atomic.Int64
 	// These are the sums of the same fields of tally.
@@ -47,9 +48,13 @@ type replayer struct {
 	initDeviations atomic.Int64
 	// gone counts the cases whose instances no longer existed when their findings were read.
 	gone atomic.Int64
-	// metaKeys and dataKeys have the keys for which the log had a value. While run is under way, only feed
-	// may use the maps.
-	metaKeys, dataKeys map[string]bool
+	// adopted counts the cases that began before the log. repeated counts the events that --continue found stored, and shifted
+	// the cases that count as stored although all their times are later.
+	adopted, repeated, shifted atomic.Int64
+	ties                       tieCount
+	// While run is under way, only feed may use values and played, which has the cases of a log that continues others.
+	values seenValues
+	played map[string]bool
 	// fed is set once the whole log has been read. From then on, cases is the total.
 	fed atomic.Bool
 
@@ -58,7 +63,7 @@ type replayer struct {
 }
 
 func newReplayer(c *client.Client, namespace, spec string, definition *client.Specification, concurrency int) *replayer {
-	r := &replayer{client: c, namespace: namespace, spec: spec, concurrency: concurrency, definition: definition, metaKeys: map[string]bool{}, dataKeys: map[string]bool{}}
+	r := &replayer{client: c, namespace: namespace, spec: spec, concurrency: concurrency, definition: definition, played: map[string]bool{}}
 	for _, rule := range definition.GetRules() {
 		r.findings.rules = append(r.findings.rules, &replayRuleJSON{Name: rule.GetName()})
 	}
@@ -69,29 +74,35 @@ func newReplayer(c *client.Client, namespace, spec string, definition *client.Sp
 // ended. A refused case is counted and does not end the run. A log that cannot be read ends the run,
 // and so does a cluster that does not answer within the time limit of a request.
 func (r *replayer) run(ctx context.Context, cases iter.Seq2[eventlog.Case, error]) error {
+	feed := func(ctx context.Context, queue chan<- eventlog.Case) error { return r.feed(ctx, cases, queue) }
+	if err := spread(ctx, r.concurrency, feed, r.playCase); err != nil {
+		return err
+	}
+	return r.askAgain(ctx)
+}
+
+// spread lets n goroutines work on what feed sends, and waits for them. The first error of work ends the context of both.
+func spread[T any](ctx context.Context, n int, feed func(context.Context, chan<- T) error, work func(context.Context, T) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	queue := make(chan eventlog.Case)
+	queue := make(chan T)
 	var workers sync.WaitGroup
-	for range r.concurrency {
+	for range n {
 		workers.Go(func() {
-			for c := range queue {
-				if err := r.playCase(ctx, c); err != nil {
+			for item := range queue {
+				if err := work(ctx, item); err != nil {
 					cancel(err)
 				}
 			}
 		})
 	}
-	readErr := r.feed(ctx, cases, queue)
+	err := feed(ctx, queue)
 	close(queue)
 	workers.Wait()
-	if readErr != nil {
-		return readErr
+	if err != nil {
+		return err
 	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return r.askAgain(ctx)
+	return context.Cause(ctx)
 }
 
 // feed hands the cases to the workers, in the order of the log, until ctx ends.
@@ -100,13 +111,8 @@ func (r *replayer) feed(ctx context.Context, cases iter.Seq2[eventlog.Case, erro
 		if err != nil {
 			return err
 		}
-		for key := range c.Meta {
-			r.metaKeys[key] = true
-		}
-		for _, e := range c.Events {
-			for key := range e.Data.Map() {
-				r.dataKeys[key] = true
-			}
+		if r.values.see(c); r.continues && r.clock.on() {
+			r.played[c.ID] = true
 		}
 		r.clock.see(c, r.cases.Add(1) == 1)
 		r.events.Add(int64(len(c.Events)))
@@ -203,30 +209,4 @@ func (r *replayer) progress(took time.Duration) string {
 		line += ", " + cli.Plural(n, "deviation")
 	}
 	return line
-}
-
-// warnWithoutValue names the columns and declared fields for which the log had no value. Call it after the run.
-func (r *replayer) warnWithoutValue(a *cli.App, f logfile.Flags) {
-	if r.cases.Load() == 0 {
-		return
-	}
-	for _, given := range f.Meta {
-		if !r.metaKeys[logfile.MetaColumn(given).Name()] {
-			a.Warnf("no case has a value for --meta %s", given)
-		}
-	}
-	for _, given := range f.Data {
-		if !r.dataKeys[logfile.MetaColumn(given).Name()] {
-			a.Warnf("no event has a value for --data %s", given)
-		}
-	}
-	for _, field := range declaredFields(r.definition) {
-		flag := "--data"
-		if field.OfCase {
-			flag = "--meta"
-		}
-		if !r.metaKeys[field.Name] && !r.dataKeys[field.Name] {
-			a.Warnf("the log has no value for the field %q: name its column with %s %s=COLUMN", field.Name, flag, field.Name)
-		}
-	}
 }

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"unicode/utf8"
@@ -31,12 +32,15 @@ func (d Data) Map() map[string]string {
 	if d == "" {
 		return nil
 	}
-	fields := map[string]string{}
-	for rest := texts(d); rest != ""; {
-		name := rest.next()
-		fields[name] = rest.next()
+	return maps.Collect(d.All())
+}
+
+// All yields the names and values of the fields.
+func (d Data) All() iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		for rest := texts(d); rest != "" && yield(rest.next(), rest.next()); {
+		}
 	}
-	return fields
 }
 
 func (d Data) get(field string) (text string, ok bool) {

@@ -1,0 +1,220 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/logfile"
+	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logcheck"
+	"github.com/spexio/spex/internal/rules/compile"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// logCheck is one run of log check.
+type logCheck struct {
+	stepFlags
+	out, picture string
+
+	definition *typesv1.Specification
+	reading    *logcheck.Reading
+	clock      logClock
+	values     seenValues
+	// cases and findings count what is done, for the progress line.
+	cases, findings atomic.Int64
+}
+
+func newLogCheckCommand(a *cli.App) *cobra.Command {
+	var c logCheck
+	cmd := &cobra.Command{
+		Use:   "check LOG SPEC.yaml",
+		Short: "Check an event log against a specification",
+		Long: `Check an event log against a specification: its transitions, rules and deadlines. No server
+is needed, and the results are those of 'spex replay' in an empty cluster.
+
+The summary counts the cases that conform, and has each kind of deviation with one example.
+--out writes all findings. A deviation that another order of equal times avoids is marked.
+
+The exit status is 1 if a step is forbidden, a rule is broken or overdue, or for a timeout
+that on_error rejects. It is 3 if an event could not be checked.
+` + stepsHelp + "\n" + logfile.Help,
+		Example: "  spex log check orders.csv order.yaml\n  spex log check history.csv order.yaml --sequence id --out findings.csv --draw order.svg",
+		Args:    cli.ExactArgs("LOG", "SPEC.yaml"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return c.run(cmd, a, args[0], args[1])
+		},
+	}
+	c.register(cmd)
+	cmd.Flags().StringVar(&c.out, "out", "", "CSV `file` with a row for each finding")
+	cmd.Flags().StringVar(&c.picture, "draw", "", "SVG `file` with the graph, its traffic and the forbidden steps")
+	return cmd
+}
+
+func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) error {
+	defer debug.SetGCPercent(debug.SetGCPercent(2 * logfile.GCPercent))
+	if err := c.checkFiles(path, specFile); err != nil {
+		return err
+	}
+	specs, err := parseSpecs(a, []string{specFile})
+	if err != nil {
+		return err
+	}
+	if c.definition, err = compile.Specification(specs[0].Proto()); err != nil {
+		return err
+	}
+	if len(c.definition.GetTransitions()) == 0 {
+		return fmt.Errorf("%s has no transitions to check the log against: 'spex spec discover' derives them from a log", specFile)
+	}
+	log, err := c.log.Open(a, path)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	summary, err := c.read(cmd, a, log, path)
+	if err != nil {
+		logfile.PrintNotes(a, log)
+		return asUsage(err)
+	}
+	out := c.toJSON(path, log, summary)
+	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { c.draw(w, p, &out, log) }); err != nil {
+		return err
+	}
+	c.note(a, log, summary)
+	if c.picture != "" {
+		if err := atomicfile.Write(c.picture, 0o644, func(w io.Writer) error { return summary.Draw(cmd.Context(), w) }); err != nil {
+			return fmt.Errorf("--draw: %w", err)
+		}
+	}
+	return c.outcome(summary)
+}
+
+// checkFiles refuses command lines that cannot work, or that would replace a file that is read.
+func (c *logCheck) checkFiles(path, specFile string) error {
+	if path == stdio && specFile == stdio {
+		return cli.Usagef("only one of LOG and SPEC.yaml can be standard input")
+	}
+	if namesSpec(path) && !namesSpec(specFile) {
+		return cli.Usagef("the log comes first: spex log check %s %s", shellWord(specFile), shellWord(path))
+	}
+	if c.out != "" && c.picture != "" && filepath.Clean(c.out) == filepath.Clean(c.picture) {
+		return cli.Usagef("--out and --draw name the same file")
+	}
+	for _, o := range [][2]string{{"--out", c.out}, {"--draw", c.picture}} {
+		flag, target := o[0], o[1]
+		if target == "" {
+			continue
+		}
+		info, err := os.Stat(target)
+		if target == stdio || err == nil && !info.Mode().IsRegular() {
+			return cli.Usagef("%s %s: name a file, which is written whole or not at all", flag, target)
+		}
+		if dir, err := os.Stat(filepath.Dir(target)); err != nil || !dir.IsDir() {
+			return cli.Usagef("%s %s: there is no directory %s", flag, target, filepath.Dir(target))
+		}
+		for _, input := range []string{path, specFile} {
+			if read, _ := os.Stat(input); os.SameFile(info, read) {
+				return cli.Usagef("%s would replace %s: name another file", flag, input)
+			}
+		}
+	}
+	return c.check()
+}
+
+// read judges the log, and writes the findings.
+func (c *logCheck) read(cmd *cobra.Command, a *cli.App, log *eventlog.Log, path string) (summary *logcheck.Summary, err error) {
+	ctx := cmd.Context()
+	if c.reading, err = c.stepFlags.reading(cmd, c.definition, log); err != nil {
+		return nil, err
+	}
+	defer a.StartProgress(func() string { return c.progress(log) }).Stop()
+	c.clock.wanted = logcheck.HasDeadlines(c.definition)
+	if err := c.clock.prepare(ctx, a, log, path, &c.stepFlags); err != nil {
+		return nil, err
+	}
+	if c.out == "" {
+		return c.judge(ctx, func(*logcheck.Result) error { return nil })
+	}
+	var judgeErr error
+	err = atomicfile.Write(c.out, 0o644, func(w io.Writer) error {
+		rows := logcheck.NewCSV(w)
+		if summary, judgeErr = c.judge(ctx, rows.Add); judgeErr != nil {
+			return judgeErr
+		}
+		return rows.Flush()
+	})
+	return summary, cmp.Or(judgeErr, err)
+}
+
+func (c *logCheck) judge(ctx context.Context, each func(*logcheck.Result) error) (*logcheck.Summary, error) {
+	cases := func(yield func(eventlog.Case, error) bool) {
+		first := true
+		for one, err := range c.reading.Cases() {
+			c.clock.see(one, first)
+			c.values.see(one)
+			if first = false; !yield(one, err) {
+				return
+			}
+		}
+	}
+	count := func(res *logcheck.Result) error {
+		c.cases.Add(1)
+		c.findings.Add(int64(len(res.Findings)))
+		return each(res)
+	}
+	return logcheck.Job{Reading: c.reading, Cases: cases, End: func() time.Time { return c.clock.end }, Each: count, Draws: c.picture != ""}.Run(ctx)
+}
+
+// progress returns the line that a terminal shows meanwhile. A table is read whole before its first case is checked.
+func (c *logCheck) progress(log *eventlog.Log) string {
+	line := "reading"
+	if n := c.cases.Load(); n > 0 {
+		line = fmt.Sprintf("checked %s, %s", cli.Plural(n, "case"), cli.Plural(c.findings.Load(), "finding"))
+	}
+	if done, total := log.Progress(); total > 0 {
+		return cli.ProgressBar(done, total) + " " + line
+	}
+	return line
+}
+
+// note writes what the reader of the summary must know besides.
+func (c *logCheck) note(a *cli.App, log *eventlog.Log, s *logcheck.Summary) {
+	logfile.PrintNotes(a, log)
+	if note := c.reading.Note(); note != "" {
+		a.Notef("%s", note)
+	}
+	if c.reading.Learned() && c.reading.Mode() != logcheck.StatesAlone {
+		a.Notef("%s has no 'model: specification', so states may have any names: only the order of actions is checked, up to the first forbidden one of a case.", c.definition.GetName())
+	}
+	c.clock.note(a, "")
+	c.values.warn(a, c.log, c.definition)
+	noteTies(a, s.Tied, log)
+	if _, _, old := c.reading.Columns(); s.Early > 0 && old == "" && !c.adopt {
+		a.Notef("In %s the first event is one from the middle of a case. If cases began before the log, give --adopt.", cli.Plural(s.Early, "case"))
+	}
+}
+
+// outcome returns an error if the exit status must not be 0.
+func (c *logCheck) outcome(s *logcheck.Summary) error {
+	rejected := s.Findings[logcheck.Forbidden] + s.Findings[logcheck.Broken] + s.Findings[logcheck.Overdue]
+	if c.definition.GetErrorPolicy().GetTransitionTimeout() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT {
+		rejected += s.Findings[logcheck.Timeout]
+	}
+	switch {
+	case s.Findings[logcheck.Refused] > 0:
+		return fmt.Errorf("%s could not be checked to the end", cli.Plural(s.Findings[logcheck.Refused], "case"))
+	case rejected > 0:
+		return cli.AnswerNo("deviations in %d of %s", s.Deviating, cli.Plural(s.Cases, "case"))
+	}
+	return nil
+}

@@ -1,0 +1,194 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logcheck"
+	"github.com/spexio/spex/spec"
+)
+
+// logCheckJSON is the result of checking an event log.
+type logCheckJSON struct {
+	File            string `json:"file"`
+	Spec            string `json:"spec"`             // the name of the specification
+	Cases           int64  `json:"cases"`            // the sum of the next three
+	ConformingCases int64  `json:"conforming_cases"` // cases without a finding
+	DeviatingCases  int64  `json:"deviating_cases"`  // cases with a forbidden step, a broken or overdue rule, or a timeout
+	IncompleteCases int64  `json:"incomplete_cases"` // other cases, in which a rule or an event could not be checked
+	AdoptedCases    int64  `json:"adopted_cases"`    // cases that began before the log
+	TiedCases       int64  `json:"tied_cases"`       // cases with a deviation that depends on the order of equal times
+	SequenceColumn  string `json:"sequence_column"`  // a column that would settle that order, or empty
+
+	Events          int64                 `json:"events"`           // those by conformance, and the unchecked ones
+	Conformance     conformanceCountsJSON `json:"conformance"`      // the checked events by conformance
+	UncheckedEvents int64                 `json:"unchecked_events"` // events that cannot be steps, and those after them in their cases
+	Timeouts        int64                 `json:"timeouts"`         // how often a case waited longer than `timeouts` or `transition_timeout` allow
+	Rules           []replayRuleJSON      `json:"rules"`            // the rules of the specification
+	Findings        []findingGroupJSON    `json:"findings"`         // up to 10,000 kinds: deviations first, then the most frequent
+	OtherFindings   int64                 `json:"other_findings"`   // findings of further kinds
+
+	Reading logReadingJSON `json:"reading"` // how the log was read
+	Lines   logLinesJSON   `json:"lines"`   // what became of its lines
+	Until   jsonTime       `json:"until"`   // the end of the log for deadlines; null without deadlines or times
+	Notes   []string       `json:"notes"`   // what the reader guessed or skipped
+}
+
+// logReadingJSON says how events became steps. A column that is not used is empty.
+type logReadingJSON struct {
+	Mode      string `json:"mode"`      // `actions_and_states`, `actions`, `states`, or `activities` if each activity is an action and a state
+	Case      string `json:"case"`      // the column of cases
+	Action    string `json:"action"`    // the column of actions
+	State     string `json:"state"`     // the column of states
+	OldState  string `json:"old_state"` // the column of the states before the events
+	Timestamp string `json:"timestamp"` // the column of times
+	Sequence  string `json:"sequence"`  // the column that decides the order
+}
+
+// findingGroupJSON counts the findings of one kind about one transition, rule or state. The fields from Transition on describe an example.
+type findingGroupJSON struct {
+	Finding        string         `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked` or `not_checked`
+	Rule           string         `json:"rule"`             // empty for transitions and timeouts
+	Count          int64          `json:"count"`            // the number of findings
+	Cases          int64          `json:"cases"`            // the number of their cases
+	DependsOnOrder int64          `json:"depends_on_order"` // findings that another order of equal times avoids
+	Consequences   int64          `json:"consequences"`     // later steps that are forbidden only because these led to an unknown state
+	Transition     transitionJSON `json:"transition"`       // the step of one example; for a deadline, the step from which it counts
+	Case           string         `json:"case"`             // the case of the example
+	Line           int            `json:"line"`             // its line
+	Time           jsonTime       `json:"time"`             // its time; null if the log has none
+	Reason         string         `json:"reason"`           // what is wrong with it
+}
+
+func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) logCheckJSON {
+	e, columns := s.Events, log.Columns()
+	out := logCheckJSON{
+		File: path, Spec: c.definition.GetName(), Cases: s.Cases, ConformingCases: s.Conforming, DeviatingCases: s.Deviating, IncompleteCases: s.Incomplete,
+		AdoptedCases: s.Adopted, TiedCases: s.Tied, SequenceColumn: log.SequenceColumn(),
+		Events: e.OK + e.New + e.Unclear + e.Forbidden + e.Refused, UncheckedEvents: e.Refused,
+		Conformance: conformanceCountsJSON{OK: e.OK, New: e.New, Unclear: e.Unclear, Forbidden: e.Forbidden},
+		Timeouts:    s.Findings[logcheck.Timeout], OtherFindings: s.Ungrouped, Rules: []replayRuleJSON{},
+		Reading: logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp, Sequence: columns.Sequence},
+		Lines:   linesToJSON(log.Counts()), Notes: log.Notes(),
+	}
+	out.Reading.Action, out.Reading.State, out.Reading.OldState = c.reading.Columns()
+	if c.clock.on() {
+		out.Until = jsonTime(c.clock.end)
+	}
+	for _, r := range c.definition.GetRules() {
+		name := r.GetName()
+		out.Rules = append(out.Rules, replayRuleJSON{
+			Name: name, Broken: s.CasesOf(logcheck.Broken, name), Overdue: s.CasesOf(logcheck.Overdue, name), Unchecked: s.CasesOf(logcheck.Unchecked, name),
+		})
+	}
+	out.Findings = cli.MapSlice(s.Groups, func(g *logcheck.Group) findingGroupJSON {
+		f := &g.Example
+		return findingGroupJSON{
+			Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
+			Transition: transitionJSON{f.Step.From, f.Step.Action, f.Step.To}, Case: f.Case, Line: f.Line, Time: jsonTime(f.Time), Reason: f.Reason,
+		}
+	})
+	return out
+}
+
+func (c *logCheck) draw(w io.Writer, p cli.Painter, l *logCheckJSON, log *eventlog.Log) {
+	style := cli.Good
+	if l.DeviatingCases > 0 {
+		style = cli.Bad
+	} else if l.IncompleteCases > 0 {
+		style = cli.Warn
+	}
+	verb := "conform"
+	if l.Cases == 1 {
+		verb = "conforms"
+	}
+	cli.Printf(w, "%s\n", p.Paint(style, fmt.Sprintf("%d of %s %s to %s", l.ConformingCases, cli.Plural(l.Cases, "case"), verb, l.Spec)))
+	drawFindingGroups(w, p, l, log.Counts().Unit)
+	cli.Println(w, "")
+	var pairs cli.Pairs
+	pairs.Add("cases", joinCounts(count{l.ConformingCases, "conforming"}, count{l.DeviatingCases, "deviating"}, count{l.IncompleteCases, "not fully checked"}))
+	if l.AdoptedCases > 0 {
+		pairs.Add("adopted", cli.Plural(l.AdoptedCases, "case")+" that began before the log")
+	}
+	n := l.Conformance
+	pairs.Add("events", joinCounts(count{n.OK, "ok"}, count{n.New, "new"}, count{n.Unclear, "unclear"}, count{n.Forbidden, "forbidden"}, count{l.UncheckedEvents, "not checked"}))
+	pairs.Add("read as", c.reading.String())
+	pairs.Add("file", log.Counts().String())
+	pairs.Write(w, p)
+}
+
+type count struct {
+	n    int64
+	what string
+}
+
+// joinCounts lists the first count, and the others that are not 0.
+func joinCounts(counts ...count) string {
+	var parts []string
+	for i, c := range counts {
+		if i == 0 || c.n > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", c.n, c.what))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// drawFindingGroups writes the most frequent kinds of findings. unit is what a line of the file is called.
+func drawFindingGroups(w io.Writer, p cli.Painter, l *logCheckJSON, unit string) {
+	const most = 20 // of the deviations, and of what was not checked
+	if len(l.Findings) == 0 {
+		return
+	}
+	if unit != "row" {
+		unit = "line"
+	}
+	t := cli.NewTable("FINDING", "COUNT", "CASES", "EXAMPLE")
+	t.Fit = p.Width
+	shown, hidden := map[bool]int{}, l.OtherFindings
+	for _, g := range l.Findings {
+		deviates, style := logcheck.Kind(g.Finding).Deviates(), cli.Warn
+		if shown[deviates]++; shown[deviates] > most {
+			hidden += g.Count + g.Consequences
+			continue
+		} else if deviates {
+			style = cli.Bad
+		}
+		t.Row(cli.Cell{Text: g.title(), Style: style}, g.Count, g.Cases, fmt.Sprintf("%s, %s %d", g.Case, unit, g.Line))
+		t.Note(g.Reason)
+		if g.Consequences > 0 {
+			t.Note(fmt.Sprintf("This led to %s.", cli.Plural(g.Consequences, "more forbidden step")))
+		}
+		if g.DependsOnOrder > 0 {
+			t.Note(fmt.Sprintf("Depends on the order of equal times: %d of %d.", g.DependsOnOrder, g.Count))
+		}
+	}
+	cli.Println(w, "")
+	t.Write(w, p)
+	if hidden > 0 {
+		cli.Printf(w, "... and %s of other kinds; --out writes all\n", cli.Plural(hidden, "finding"))
+	}
+}
+
+// title names a kind of finding.
+func (g *findingGroupJSON) title() string {
+	t := g.Transition
+	switch kind := logcheck.Kind(g.Finding); {
+	case g.Rule != "":
+		return fmt.Sprintf("rule %s: %s", g.Rule, strings.TrimPrefix(g.Finding, "rule_"))
+	case kind == logcheck.Timeout:
+		return "timeout in " + t.To
+	case kind == logcheck.Refused:
+		return strings.TrimSpace("not checked: " + cmp.Or(t.Action, t.To, "the beginning"))
+	case t.Action == spec.Initialisation:
+		return "begins in " + t.To
+	case t.Action == spec.Missed:
+		return fmt.Sprintf("in %s, but the old state is %s", t.From, t.To)
+	case t.Action == spec.Unknown:
+		return fmt.Sprintf("%s -> %s", t.From, t.To)
+	}
+	return fmt.Sprintf("%s --[%s]-> %s", t.From, t.Action, t.To)
+}

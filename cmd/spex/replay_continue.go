@@ -1,0 +1,188 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logcheck"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+var (
+	// errDoesNotFit means that a case can neither repeat nor continue the steps of its instance.
+	errDoesNotFit = errors.New("does not go on after the steps of its instance")
+	// errGoesOn means that a case needs --continue.
+	errGoesOn = errors.New("the case goes on after an earlier replay")
+)
+
+// stored reads the instance of a case and its history. The history is empty if there is no such instance of the specification.
+func (c *caseRun) stored(ctx context.Context) (in *client.Instance, history logcheck.History, err error) {
+	for token := ""; ; {
+		page, err := c.replayer.client.HistoryPage(ctx, c.ID, token, client.PageSize(client.MaxPage))
+		switch {
+		case errors.Is(err, client.ErrInstanceNotFound), err == nil && page.GetInstance().GetSpec() != c.replayer.spec:
+			return nil, nil, nil
+		case err != nil:
+			return nil, nil, err
+		case len(history) > 0 && len(page.GetSteps()) > 0 && page.GetSteps()[0].GetSeq() != history.Last().GetSeq()+1:
+			history = nil // new steps have pushed out those in between
+		}
+		if history, token = append(history, page.GetSteps()...), page.GetNextPageToken(); token == "" {
+			return page.GetInstance(), history, nil
+		}
+	}
+}
+
+// resume lets the run go on after the last step of its instance, if there is one. The steps that the case repeats count as they were judged.
+func (c *caseRun) resume(ctx context.Context) error {
+	in, history, err := c.stored(ctx)
+	if err != nil || len(history) == 0 {
+		return err
+	}
+	last := history.Last()
+	plan, ok := c.replayer.reading.Continue(c.Case, history)
+	switch {
+	case !ok && (last.GetEventTime() == nil || c.Events[0].Time.IsZero()):
+		return fmt.Errorf("%w: without times, the log must have the case from its beginning", errDoesNotFit)
+	case !ok:
+		return fmt.Errorf("%w: up to the last one, %q at %s, its events are not the stored ones in their order",
+			errDoesNotFit, last.GetAction(), cli.ShowTime(last.GetEventTime().AsTime()))
+	}
+	c.Plan, c.begun, c.incarnation, c.state = plan, true, in.GetIncarnation(), last.GetState()
+	for ; c.recorded < len(c.Steps) && c.Seq(c.recorded) <= last.GetSeq(); c.recorded++ {
+		if c.Counts(c.recorded) {
+			c.tally.count(history.At(c.Seq(c.recorded)), c.request(c.recorded))
+			c.tally.repeated++
+		}
+	}
+	return nil
+}
+
+// beginAnew begins the instance of a run that does not continue one. Request ids say nothing about times, so the first events of a
+// later export could pass for the steps of an earlier one. beginAnew refuses such a case before it stores what follows them.
+func (c *caseRun) beginAnew(ctx context.Context) error {
+	known, err := c.begin(ctx)
+	if known && len(c.Events) > 0 && !c.Events[0].Time.IsZero() {
+		_, history, readErr := c.stored(ctx)
+		if readErr != nil {
+			return readErr
+		}
+		if len(history) > 0 {
+			plan, ok := c.replayer.reading.Continue(c.Case, history)
+			if c.later = ok && plan.After > 1; c.later && (c.Start.Adopted || len(c.Steps) == 0 || c.Seq(len(c.Steps)-1) > history.Last().GetSeq()) {
+				return errGoesOn
+			}
+		}
+	}
+	c.begun = err == nil
+	return err
+}
+
+// expire lets the deadlines before the end of the log pass, for an instance that gets no step. It does nothing unless the instance is
+// in the state, and next is the number of its next step.
+func (r *replayer) expire(ctx context.Context, id, state string, next uint64) error {
+	if !r.clock.on() || r.clock.end.IsZero() {
+		return nil
+	}
+	_, err := r.send(ctx, &spexv1.TransitionRequest{Id: id, ToState: state, ExpectedSeq: next, QuietUntil: timestampOf(r.clock.end)})
+	switch {
+	case errors.Is(err, client.ErrFeatureLevel):
+		r.clock.stepless.Add(1)
+	case failed(err) && !errors.Is(err, client.ErrSequenceMismatch) && !errors.Is(err, client.ErrInstanceNotFound):
+		return err
+	}
+	return nil
+}
+
+// expireOthers lets the deadlines pass of the cases that earlier exports have begun, and that this one lacks: nothing has happened to
+// them. Their findings count for this replay.
+func (r *replayer) expireOthers(ctx context.Context, prefix string) error {
+	if !r.clock.on() || r.clock.end.IsZero() {
+		return nil
+	}
+	feed := func(ctx context.Context, queue chan<- *client.Instance) error {
+		for in, err := range r.client.List(ctx, client.ListFilter{Spec: r.spec}) {
+			if err != nil && ctx.Err() == nil {
+				return fmt.Errorf("look for the deadlines of earlier cases: %w", err)
+			}
+			if !r.played[in.GetId()] && strings.HasPrefix(in.GetId(), prefix) && r.mayBeDue(in) {
+				queue <- in
+			}
+		}
+		return nil
+	}
+	return spread(ctx, r.concurrency, feed, func(ctx context.Context, in *client.Instance) error {
+		if err := r.expire(ctx, in.GetId(), in.GetState(), in.GetSeq()+1); err != nil {
+			return err
+		}
+		return r.readFindings(ctx, in.GetId())
+	})
+}
+
+// mayBeDue reports whether an instance may have an open deadline before the end of the log. It shows its transition timeout by the
+// clock of the cluster.
+func (r *replayer) mayBeDue(in *client.Instance) bool {
+	if in.GetDeadline() != nil && !in.GetTimedOut() && (r.definition.GetTransitionTimeout() != nil || in.GetDeadline().AsTime().Before(r.clock.end)) {
+		return true
+	}
+	return slices.ContainsFunc(in.GetExpected(), func(e *spexv1.Expectation) bool {
+		return !e.GetOverdue() && e.GetDeadline().AsTime().Before(r.clock.end)
+	})
+}
+
+// tieCount counts the cases with a deviation that depends on the order of equal times. It is safe for concurrent use.
+type tieCount struct {
+	mu    sync.Mutex // guards the fields below
+	judge *logcheck.Judge
+	cases int64
+}
+
+// add looks at a case that deviates.
+func (t *tieCount) add(reading *logcheck.Reading, c eventlog.Case, end time.Time) (err error) {
+	if !slices.ContainsFunc(c.Events, func(e eventlog.Event) bool { return e.Tied }) {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.judge == nil {
+		if t.judge, err = logcheck.NewJudge(reading); err != nil {
+			return err
+		}
+	}
+	if res := t.judge.Check(c, end); res.Tied() {
+		t.cases++
+	}
+	return nil
+}
+
+// noteReading says how the log was read, unless that is what the flags say. Call it after the run.
+func (r *replayer) noteReading(a *cli.App, log *eventlog.Log) {
+	if r.reading.Decided() {
+		a.Notef("reading %s, as that fits %s", r.reading, r.spec)
+	}
+	if note := r.reading.Note(); note != "" {
+		a.Notef("%s", note)
+	}
+	noteTies(a, r.ties.cases, log)
+}
+
+// noteCases tells about the cases that did not begin in this log.
+func (r *replayer) noteCases(a *cli.App) {
+	if n := r.adopted.Load(); n > 0 {
+		a.Notef("adopted %s that began before the log", cli.Plural(n, "case"))
+	}
+	if n := r.repeated.Load(); n > 0 {
+		a.Notef("the instances had %s already: none is stored twice", cli.Plural(n, "event"))
+	}
+	if n := r.shifted.Load(); n > 0 {
+		a.Warnf("nothing was stored for %s with the steps of an earlier replay at later times: if these are new events, give --continue", cli.Plural(n, "case"))
+	}
+}

@@ -1,0 +1,83 @@
+package logcheck
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/eventlog"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// History is what a cluster keeps of the steps of an instance, oldest first, without gaps. It is not empty.
+type History []*spexv1.Step
+
+// Last returns the newest step.
+func (h History) Last() *spexv1.Step { return h[len(h)-1] }
+
+// At returns the step with a sequence number, nil if it is not kept.
+func (h History) At(seq uint64) *spexv1.Step {
+	if seq < h[0].GetSeq() || seq > h.Last().GetSeq() {
+		return nil
+	}
+	return h[seq-h[0].GetSeq()]
+}
+
+func timeOf(s *spexv1.Step) time.Time {
+	if s.GetEventTime() == nil {
+		return time.Time{}
+	}
+	return s.GetEventTime().AsTime()
+}
+
+// Continue returns the plan of a case whose instance exists. The case may repeat stored steps, all of them or those from some time on,
+// and may go on after the last one. Of several places that fit, it gets the one at which it repeats most. ok is false if none
+// fits: the case has an event that belongs before the last stored step, and is none of them.
+func (r *Reading) Continue(c eventlog.Case, h History) (p Plan, ok bool) {
+	p = r.Plan(c)
+	if first := h.At(1); first != nil {
+		p.Steps = r.steps(c.Events, first.GetState())
+	}
+	// Without the first step, only a step that is kept shows that the case is whole.
+	if len(c.Events) == 0 || (h.At(1) != nil || p.Seq(len(p.Steps)) > h[0].GetSeq()) && p.fits(h) {
+		return p, true
+	}
+	begins := c.Events[0].Time
+	for i, before := range h {
+		if at := timeOf(before); at.IsZero() || begins.IsZero() || at.After(begins) || i+1 < len(h) && timeOf(h[i+1]).Before(begins) {
+			continue
+		}
+		if p.After, p.Steps = before.GetSeq(), r.steps(c.Events, before.GetState()); p.fits(h) {
+			return p, true
+		}
+	}
+	return Plan{}, false
+}
+
+// fits reports whether the steps of a plan are the stored ones, as far as there are any, and whether the others are new.
+func (p *Plan) fits(h History) bool {
+	// Two exports may have equal times in different orders. So the steps before the plan must not come again in it.
+	var before History
+	for seq := p.After; h.At(seq) != nil && seq > 1 && timeOf(h.At(seq)).Equal(p.Events[0].Time); seq-- {
+		before = append(before, h.At(seq))
+	}
+	for i := range p.Steps {
+		switch stored := h.At(p.Seq(i)); {
+		case stored != nil && !p.is(i, stored):
+			return false
+		case p.Seq(i) > h.Last().GetSeq() && slices.ContainsFunc(before, func(s *spexv1.Step) bool { return p.is(i, s) }):
+			return false
+		}
+	}
+	return true
+}
+
+// is reports whether the i-th step of a plan is a stored one.
+func (p *Plan) is(i int, stored *spexv1.Step) bool {
+	s := p.Steps[i]
+	return (s.From != "") == (stored.GetKind() == typesv1.StepKind_STEP_KIND_MISSED) &&
+		cmp.Or(s.Action, stored.GetAction()) == stored.GetAction() && cmp.Or(s.To, stored.GetState()) == stored.GetState() &&
+		nanos(p.EventOf(i).Time) == nanos(timeOf(stored)) && maps.Equal(p.Data(i).Map(), stored.GetData())
+}

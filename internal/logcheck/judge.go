@@ -1,0 +1,213 @@
+package logcheck
+
+import (
+	"time"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Kind is the kind of a finding.
+type Kind string
+
+// The kinds of findings.
+const (
+	// Forbidden: the specification does not allow the step.
+	Forbidden Kind = "forbidden"
+	// Broken: the step breaks a rule.
+	Broken Kind = "rule_broken"
+	// Overdue: the step that a rule expects after this one did not come in time.
+	Overdue Kind = "rule_overdue"
+	// Timeout: the case stayed too long in the state after the step.
+	Timeout Kind = "timeout"
+	// Unchecked: a rule could not be checked at the step.
+	Unchecked Kind = "rule_unchecked"
+	// Refused: the event cannot be a step. It and the later events of its case are not checked.
+	Refused Kind = "not_checked"
+)
+
+var kindsOfReports = map[typesv1.ReportKind]Kind{rules.Broken: Broken, rules.Overdue: Overdue, rules.Timeout: Timeout, rules.Unchecked: Unchecked}
+
+// Deviates reports whether findings of the kind show that a case does not conform.
+func (k Kind) Deviates() bool { return k != Unchecked && k != Refused }
+
+// Finding is one thing that is wrong with an event, or that could not be checked.
+type Finding struct {
+	Case string
+	Line int
+	// Time is zero if the log has none.
+	Time time.Time
+	Kind Kind
+	Step model.Transition
+	// Rule is empty for transitions and timeouts.
+	Rule   string
+	Reason string
+	// Origin is the forbidden step that led the case astray, if this one is forbidden only for that.
+	Origin *model.Transition
+	// Tied is set if another order of events with equal times avoids the finding, and gives the case fewer.
+	Tied bool
+}
+
+// Events counts events by conformance.
+type Events struct{ OK, New, Unclear, Forbidden, Refused int64 }
+
+func (e *Events) add(o Events) {
+	e.OK, e.New, e.Unclear, e.Forbidden, e.Refused = e.OK+o.OK, e.New+o.New, e.Unclear+o.Unclear, e.Forbidden+o.Forbidden, e.Refused+o.Refused
+}
+
+// Result is what was found in one case.
+type Result struct {
+	Events   Events
+	Adopted  bool
+	Findings []Finding
+	// Early is set if the first event is forbidden, although the specification has it elsewhere.
+	Early bool
+}
+
+// Judge checks cases, one at a time, in a shard of its own. It is not safe for concurrent use.
+type Judge struct {
+	reading *Reading
+	// trial has the traffic of the log. Other orders of equal times are tried in spare.
+	trial, spare *fsm.Trial
+	timed        bool
+	// fine is nil if each case must be stored.
+	fine *variants
+	// step and observed are used for all steps.
+	step     statev1.Step
+	observed statev1.Observation
+}
+
+// NewJudge returns a judge for the cases of a log.
+func NewJudge(r *Reading) (j *Judge, err error) {
+	j = &Judge{reading: r, timed: HasDeadlines(r.def)}
+	if j.trial, err = fsm.NewTrial(r.def); err == nil {
+		j.spare, err = fsm.NewTrial(r.def)
+	}
+	return j, err
+}
+
+// Check judges a case. The log is complete until end, which is zero if it has no times.
+func (j *Judge) Check(c eventlog.Case, end time.Time) Result {
+	res := j.check(j.trial, c, end)
+	if len(res.Findings) == 0 || len(c.Events) == 0 {
+		return res
+	}
+	j.markTied(c, end, res.Findings)
+	first := res.Findings[0]
+	res.Early = first.Kind == Forbidden && !first.Tied && first.Line == c.Events[0].Line && c.Begin == nil && !res.Adopted && j.reading.likelyState(c.Events[:1]) != ""
+	return res
+}
+
+func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
+	p := j.reading.Plan(c)
+	res := Result{Adopted: p.Start.Adopted, Events: Events{OK: int64(len(c.Events))}}
+	if j.fine.has(&p) {
+		return res
+	}
+	stored, refusal := j.store(trial, &p)
+	reached := 0
+	if stored > 0 {
+		if reached = p.Reached(stored - 1); refusal != "" {
+			end = time.Time{}
+		}
+		trial.End(nanos(end), func(s *fsm.Checked) { res.add(&p, s) })
+	}
+	res.Events.OK = int64(reached) - res.Events.New - res.Events.Unclear - res.Events.Forbidden
+	res.Events.Refused = int64(len(c.Events) - reached)
+	if refusal != "" {
+		f := p.finding(uint64(stored) + 1)
+		if f.Kind, f.Reason = Refused, refusal; stored > 0 {
+			f.Step.Action, f.Step.To = p.Steps[stored-1].Action, p.Steps[stored-1].To
+		}
+		res.Findings = append(res.Findings, f)
+	}
+	if len(res.Findings) == 0 && res.Events.OK == int64(len(c.Events)) {
+		j.fine.addLast()
+	}
+	return res
+}
+
+// store stores the steps of a plan as a cluster would. It returns their number, with the first one, and why the next is refused.
+func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {
+	const outOfRange = "the time is out of range: times from 1678 to 2261 can be kept"
+	if !storable(p.Start.Time) {
+		return 0, outOfRange
+	}
+	if err := trial.Begin(p.ID, p.Start.State, p.Start.Adopted, p.Meta, nanos(p.Start.Time), j.timed); err != nil {
+		return 0, err.Message
+	}
+	step := &j.step
+	for i, s := range p.Steps {
+		at := p.EventOf(i).Time
+		if !storable(at) {
+			return i + 1, outOfRange
+		}
+		step.Action, step.ToState, step.EventTime, step.Data, step.Observation = s.Action, s.To, nanos(at), string(p.Data(i)), nil
+		if s.Action == "" {
+			step.Observation, j.observed.FromState = &j.observed, s.From
+		}
+		if err := trial.Step(step); err != nil {
+			return i + 1, err.Message
+		}
+	}
+	return len(p.Steps) + 1, ""
+}
+
+var earliest, tooLate = time.Date(1678, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2262, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// storable reports whether the API takes an event time.
+func storable(t time.Time) bool { return t.IsZero() || !t.Before(earliest) && t.Before(tooLate) }
+
+// nanos returns a time as commands have it: 0 for none.
+func nanos(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.UnixNano()
+}
+
+// finding returns a finding at the place in the log of the step with a sequence number.
+func (p *Plan) finding(seq uint64) Finding {
+	if seq == 1 {
+		return Finding{Case: p.ID, Line: p.Start.Line, Time: p.Start.Time}
+	}
+	e := p.EventOf(int(seq - 2))
+	return Finding{Case: p.ID, Line: e.Line, Time: e.Time}
+}
+
+// add adds what the shard says about a step.
+func (res *Result) add(p *Plan, s *fsm.Checked) {
+	if s.Seq > 1 && p.Counts(int(s.Seq-2)) {
+		switch s.Conformance {
+		case conformance.New:
+			res.Events.New++
+		case conformance.Unclear:
+			res.Events.Unclear++
+		case conformance.Forbidden:
+			res.Events.Forbidden++
+		}
+	}
+	at := p.finding(s.Seq)
+	at.Step = model.Transition{From: s.From, Action: s.Action, To: s.State}
+	if s.Forbidden != "" {
+		f := at
+		f.Kind, f.Reason = Forbidden, s.Forbidden
+		if s.Origin.GetDeviates() {
+			f.Origin = new(transitionOf(s.Origin.GetTransition()))
+		}
+		res.Findings = append(res.Findings, f)
+	}
+	for _, found := range s.Findings.List() {
+		if found.GetWithdrawn() {
+			continue
+		}
+		f := at
+		f.Kind, f.Rule, f.Reason = kindsOfReports[found.GetKind()], found.GetRule(), found.GetExplanation()
+		res.Findings = append(res.Findings, f)
+	}
+}

@@ -1,0 +1,175 @@
+package logcheck
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/model"
+)
+
+// Plan is a case as an instance: its beginning, and requests that each store one step.
+type Plan struct {
+	eventlog.Case
+	Start Start
+	Steps []Step
+	// After is the sequence number of the step before Steps. It is 1, unless the case continues an instance.
+	After uint64
+}
+
+// Start is how an instance begins.
+type Start struct {
+	// State is empty for the initial state of the specification.
+	State string
+	// Adopted is set if the case began before the log, and is first seen in State.
+	Adopted bool
+	// Time is zero if the log has none. Line is that of the event that shows the beginning, 0 in a case without events.
+	Time time.Time
+	Line int
+}
+
+// Step is a request for a step. Its fields may be empty as in a spexv1.TransitionRequest. An event that repeats the state of its case
+// has no step. One whose old state is not that of its case has two: the first has From, and is the move that the log lacks.
+type Step struct {
+	From, Action, To string
+	// Event is the position of its event in the case.
+	Event int
+}
+
+// Seq returns the sequence number of the i-th step.
+func (p *Plan) Seq(i int) uint64 { return p.After + uint64(i) + 1 }
+
+// EventOf returns the event of the i-th step.
+func (p *Plan) EventOf(i int) *eventlog.Event { return &p.Events[p.Steps[i].Event] }
+
+// Data returns the data of the i-th step.
+func (p *Plan) Data(i int) rules.Data {
+	if p.Steps[i].From != "" {
+		return ""
+	}
+	return p.EventOf(i).Data
+}
+
+// Counts reports whether the conformance of the i-th step is that of its event. The first of two steps is forbidden, and so counts.
+func (p *Plan) Counts(i int) bool { return i == 0 || p.Steps[i-1].Event != p.Steps[i].Event }
+
+// Reached returns how many events are done with once n steps are stored. Those among them without a step are ok.
+func (p *Plan) Reached(n int) int {
+	switch {
+	case n == len(p.Steps):
+		return len(p.Events)
+	case p.Counts(n):
+		return p.Steps[n].Event
+	}
+	return p.Steps[n].Event + 1
+}
+
+// Plan returns the plan of a case.
+func (r *Reading) Plan(c eventlog.Case) Plan {
+	start := r.start(c)
+	return Plan{Case: c, Start: start, Steps: r.steps(c.Events, cmp.Or(start.State, r.initial)), After: 1}
+}
+
+// start decides how a case begins.
+func (r *Reading) start(c eventlog.Case) Start {
+	if c.Begin != nil {
+		return Start{State: c.Begin.State, Time: c.Begin.Time, Line: c.Begin.Line}
+	}
+	if len(c.Events) == 0 {
+		return Start{}
+	}
+	e := &c.Events[0]
+	s := Start{Time: e.Time, Line: e.Line}
+	begins := func() bool {
+		_, ok := r.follow(r.initial, &eventlog.Event{Activity: e.Activity, State: e.State})
+		return ok
+	}
+	switch {
+	case !r.old || e.From == "":
+		if r.opts.Adopt && !begins() && !r.creates(e) {
+			s.State = r.likelyState(c.Events)
+		}
+	case e.From == r.initial && !r.reentered, r.madeUp && begins():
+	default:
+		s.State = e.From
+	}
+	s.Adopted = s.State != ""
+	return s
+}
+
+// creates reports whether an event only says that its case is in the initial state from now on.
+func (r *Reading) creates(e *eventlog.Event) bool {
+	return r.old && e.From == "" && e.State == r.initial && !r.table.Enables(r.initial, e.Activity)
+}
+
+// steps returns the steps of events, for an instance in a state.
+func (r *Reading) steps(events []eventlog.Event, state string) []Step {
+	steps := make([]Step, 0, len(events))
+	for i := range events {
+		e := &events[i]
+		if i == 0 && state == r.initial && r.creates(e) {
+			continue
+		}
+		if r.old && e.From != "" && e.From != state && !(r.madeUp && state == r.initial) {
+			steps, state = append(steps, Step{From: e.From, To: e.From, Event: i}), e.From
+		}
+		switch {
+		case r.mode == ActionsAlone:
+			steps = append(steps, Step{Action: e.Activity, Event: i})
+		case r.mode != StatesAlone:
+			steps = append(steps, Step{Action: e.Activity, To: e.State, Event: i})
+		case e.State != state:
+			steps = append(steps, Step{To: e.State, Event: i})
+		}
+		state = e.State
+	}
+	return steps
+}
+
+// likelyState returns the state in which to adopt a case that names no old state: the one from which the specification allows most
+// of its first events. It returns "" if there is none.
+func (r *Reading) likelyState(events []eventlog.Event) (best string) {
+	const maxEvents, maxStates = 32, 256
+	if r.mode == StatesAlone {
+		if r.table.HasState(events[0].State) {
+			return events[0].State
+		}
+		return ""
+	}
+	most, ways := 0, r.byAction[events[0].Activity]
+	for _, t := range ways[:min(len(ways), maxStates)] {
+		state, ok := t.GetFrom(), true
+		first := events[:min(len(events), maxEvents)]
+		allowed := slices.IndexFunc(first, func(e eventlog.Event) bool {
+			state, ok = r.follow(state, &e)
+			return !ok
+		})
+		if allowed < 0 {
+			return t.GetFrom()
+		}
+		if allowed > most {
+			best, most = t.GetFrom(), allowed
+		}
+	}
+	return best
+}
+
+// follow returns the state after an event, and whether the event fits the state before it. The answer only guides a search, whose
+// result the shard judges.
+func (r *Reading) follow(state string, e *eventlog.Event) (next string, fits bool) {
+	switch {
+	case r.old && e.From != "" && e.From != state:
+		return e.State, false
+	case r.mode == StatesAlone:
+		return e.State, state == e.State || r.joined[[2]string{state, e.State}]
+	case r.mode == ActionsAlone || r.learned && !r.old:
+		if to := r.table.Targets(state, e.Activity); len(to) > 0 {
+			return to[0], true
+		}
+		return state, false
+	}
+	_, reason := r.table.Find(model.Transition{From: state, Action: e.Activity, To: e.State})
+	return e.State, reason == "" || state == r.initial && r.creates(e)
+}

@@ -1,0 +1,181 @@
+package logcheck
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/spexio/spex/api/graph"
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/graphsvg"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// maxGroups bounds the groups of a summary, besides those of rules.
+const maxGroups = 10_000
+
+// Summary adds up the results of all cases.
+type Summary struct {
+	// Cases is the sum of the next three. Incomplete counts those that do not deviate, but have an event or a rule that was not checked.
+	Cases, Conforming, Deviating, Incomplete int64
+	// Adopted counts the cases that began before the log, and Early those with Result.Early.
+	Adopted, Early int64
+	// Tied counts the cases with a deviation that depends on the order of equal times.
+	Tied   int64
+	Events Events
+	// Findings counts them by kind, also those in no group.
+	Findings map[Kind]int64
+	// Groups has deviations first, and then the most frequent. Ungrouped counts the findings beyond maxGroups.
+	Groups    []*Group
+	Ungrouped int64
+
+	reading *Reading
+	groups  map[groupKey]*Group
+	// traffic counts the transitions that the model has.
+	traffic map[model.Transition]uint64
+}
+
+// Group has the findings of one kind about one transition, rule or state.
+type Group struct {
+	// Example is the first finding that does not depend on the order of equal times, or else the first.
+	Example Finding
+	// Tied counts those of the findings that depend on that order. Consequences counts the later steps that have them as their origin.
+	Findings, Cases, Tied, Consequences int64
+	// last is the number of the case that counted last.
+	last int64
+}
+
+type groupKey struct {
+	kind Kind
+	step model.Transition
+	rule string
+}
+
+func keyOf(f *Finding) groupKey {
+	switch {
+	case f.Origin != nil:
+		return groupKey{kind: Forbidden, step: *f.Origin}
+	case f.Rule != "":
+		return groupKey{kind: f.Kind, rule: f.Rule}
+	case f.Kind == Timeout:
+		return groupKey{kind: Timeout, step: model.Transition{To: f.Step.To}}
+	}
+	return groupKey{kind: f.Kind, step: f.Step}
+}
+
+func newSummary(r *Reading) *Summary {
+	return &Summary{Findings: map[Kind]int64{}, reading: r, groups: map[groupKey]*Group{}, traffic: map[model.Transition]uint64{}}
+}
+
+func oneIf(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// Tied reports whether a deviation of the case depends on the order of equal times.
+func (res *Result) Tied() bool {
+	return slices.ContainsFunc(res.Findings, func(f Finding) bool { return f.Tied })
+}
+
+func (s *Summary) add(res *Result) {
+	s.Cases++
+	s.Events.add(res.Events)
+	s.Adopted, s.Early, s.Tied = s.Adopted+oneIf(res.Adopted), s.Early+oneIf(res.Early), s.Tied+oneIf(res.Tied())
+	switch {
+	case deviations(res.Findings) > 0:
+		s.Deviating++
+	case len(res.Findings) > 0:
+		s.Incomplete++
+	default:
+		s.Conforming++
+	}
+	for i := range res.Findings {
+		s.addFinding(&res.Findings[i])
+	}
+}
+
+func (s *Summary) addFinding(f *Finding) {
+	s.Findings[f.Kind]++
+	key := keyOf(f)
+	g := s.groups[key]
+	switch {
+	case g == nil && (len(s.groups) >= maxGroups && f.Rule == "" || f.Origin != nil):
+		s.Ungrouped++
+		return
+	case f.Origin != nil:
+		g.Consequences++
+		return
+	case g == nil:
+		g = &Group{Example: *f}
+		s.groups[key], s.Groups = g, append(s.Groups, g)
+	case g.Example.Tied && !f.Tied:
+		g.Example = *f
+	}
+	g.Findings, g.Tied, g.Cases, g.last = g.Findings+1, g.Tied+oneIf(f.Tied), g.Cases+oneIf(g.last != s.Cases), s.Cases
+}
+
+// CasesOf returns how many cases have a finding of a kind about a rule.
+func (s *Summary) CasesOf(kind Kind, rule string) int64 {
+	if g := s.groups[groupKey{kind: kind, rule: rule}]; g != nil {
+		return g.Cases
+	}
+	return 0
+}
+
+func (s *Summary) finish(judges []*Judge) {
+	slices.SortStableFunc(s.Groups, func(a, b *Group) int {
+		return cmp.Or(cmp.Compare(oneIf(b.Example.Kind.Deviates()), oneIf(a.Example.Kind.Deviates())), cmp.Compare(b.Findings, a.Findings))
+	})
+	for _, j := range judges {
+		for _, t := range j.trial.Tallies() {
+			s.traffic[transitionOf(t.GetTransition())] += t.GetCount()
+		}
+	}
+}
+
+func transitionOf(t *typesv1.Transition) model.Transition {
+	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
+}
+
+func protoOf(t model.Transition) *typesv1.Transition {
+	return &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
+}
+
+// Draw writes the graph of the specification as SVG, with the traffic of the log and its forbidden steps. Where the states of the log
+// have names of their own, it is the graph of the log.
+func (s *Summary) Draw(ctx context.Context, w io.Writer) error {
+	r, counts := s.reading, maps.Clone(s.traffic)
+	ownNames := r.learned && !r.discovered && slices.ContainsFunc(slices.Collect(maps.Keys(counts)), func(t model.Transition) bool { return !r.table.HasState(t.To) })
+	if counts[model.Init(r.initial)] += 0; !ownNames {
+		for _, t := range r.def.GetTransitions() {
+			counts[transitionOf(t)] += 0
+		}
+	}
+	shown := &spexv1.GetModelResponse{}
+	for _, t := range slices.SortedFunc(maps.Keys(counts), model.Compare) {
+		if t.From != "" || t.To == r.initial { // the picture has one beginning
+			shown.Transitions, shown.Activity = append(shown.Transitions, protoOf(t)), append(shown.Activity, &spexv1.Activity{Count: counts[t]})
+		}
+	}
+	var forbidden []*spexv1.DeviationInfo
+	for _, g := range s.Groups {
+		if g.Example.Kind == Forbidden {
+			forbidden = append(forbidden, &spexv1.DeviationInfo{Transition: protoOf(g.Example.Step), Count: uint64(g.Findings), Conformance: conformance.Forbidden})
+		}
+	}
+	g, ok, err := graph.Of(ctx, &spexv1.GetGraphRequest{}, shown, forbidden)
+	if err != nil {
+		return err
+	}
+	if !ok {
+		return errors.New("the graph has too many states or steps for a picture")
+	}
+	return graphsvg.Write(ctx, w, r.def.GetName(), g)
+}
