@@ -69,7 +69,7 @@ func TestEveryFieldOfAStepReachesItsCommand(t *testing.T) {
 	for i := range fields.Len() {
 		r, f := &spexv1.TransitionRequest{}, fields.Get(i)
 		filled.Field(r, f, "x")
-		if proto.Equal(StepCommand(r, nil), StepCommand(empty, nil)) {
+		if f.Name() != "min_catalog_index" && proto.Equal(StepCommand(r, nil), StepCommand(empty, nil)) { // the leader reads that one
 			t.Errorf("StepCommand drops %s", f.Name())
 		}
 	}
@@ -89,7 +89,7 @@ func BenchmarkCheckKnownStep(b *testing.B) {
 func TestEveryTextOfAStepMustBeUTF8(t *testing.T) {
 	fields, texts := new(spexv1.TransitionRequest).ProtoReflect().Descriptor().Fields(), 0
 	for i := range fields.Len() {
-		r := &spexv1.TransitionRequest{Id: "i", Action: "a", RequestId: "r"}
+		r := &spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "t", Spec: "s", RequestId: "r"}
 		filled.Field(r, fields.Get(i), "x\xff")
 		_, invalid := proto.Marshal(r)
 		if err := CheckTransition(r, nil); (err == nil) != (invalid == nil) {

@@ -57,7 +57,7 @@ func (c *checks) observationMode(r *spexv1.TransitionRequest) {
 
 // observe adds to the command of a step what an observation says, and removes what it ignores.
 func observe(step *statev1.Step, r *spexv1.TransitionRequest) {
-	o := &statev1.Observation{FromState: r.FromState, Position: r.Position, Spec: r.Spec}
+	o := &statev1.Observation{FromState: r.FromState, Position: r.Position, Spec: r.Spec, SpecVersion: r.SpecVersion, Meta: string(rules.DataOf(r.Meta)), EventClock: r.EventClock}
 	switch {
 	case r.Begins:
 		o.Mode = statev1.Observation_MODE_BEGINS
@@ -74,9 +74,6 @@ func observe(step *statev1.Step, r *spexv1.TransitionRequest) {
 	}
 	if observed.Standalone(r) {
 		o.FromState, step.After = "", nil
-	}
-	if observed.MayBegin(r) {
-		o.SpecVersion, o.Meta, o.EventClock = r.SpecVersion, string(rules.DataOf(r.Meta)), r.EventClock
 	}
 	step.Observation = o
 }

@@ -87,6 +87,8 @@ var (
 		"{01910b0e-9c3a-7def-8123-456789abcdef}", "01910b0e-9c3a-7def-0123-456789abcdef", "01910b0e-9c3a-7def-8123-456789abcdeg"}
 )
 
+var needsSpec = []fieldValue{{"without a specification", true, invalid}}
+
 var stuckTimes = []fieldValue{{"none", int64(0), fine}, {"an hour", int64(time.Hour), fine}, {"negative", int64(-1), invalid}}
 
 // wheres are not compiled here, so that any text will do.
@@ -120,6 +122,18 @@ func afters() []fieldValue {
 		{"one twice", []string{"a", "a"}, fine}, {"full length", []string{text(128)}, fine}, {"too long", []string{text(129)}, limit},
 		{"an empty one", []string{"a", ""}, invalid}, {"a newline", []string{"a\nb"}, invalid},
 	}
+}
+
+func positions() (values []fieldValue) {
+	for _, v := range texts(128, invalid) {
+		values = append(values, fieldValue{"source " + v.name, &typesv1.Position{Source: v.value.(string), Major: math.MaxUint64}, v.want})
+	}
+	return values
+}
+
+// orEmpty are the values of a text that may be left out.
+func orEmpty(values []fieldValue) []fieldValue {
+	return also([]fieldValue{{"empty", "", fine}}, values[1:]...)
 }
 
 // fieldMaps are the values that cross every rule of a map with at most so many keys and bytes.
@@ -165,7 +179,10 @@ func apiRules() map[string]requestRules {
 		"Transition": {
 			&spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "s"},
 			func(m proto.Message) error { return CheckTransition(m.(*spexv1.TransitionRequest), uuids) },
-			map[string][]fieldValue{"namespace": namespaces, "id": ids, "action": actions, "to_state": also([]fieldValue{{"empty", "", fine}}, states[1:]...),
+			map[string][]fieldValue{"namespace": namespaces, "id": ids, "action": orEmpty(actions),
+				"from_state": orEmpty(states), "position": positions(), "spec": orEmpty(specNames), "meta": fieldMaps(64, 8192), "spec_version": nil, "event_clock": nil, "min_catalog_index": nil,
+				"adopt": needsSpec, "begins": needsSpec, "snapshot": needsSpec, "resync": needsSpec, "skip_unknown": {{"set", true, fine}}, "forget": {{"set", true, fine}},
+				"to_state":   also([]fieldValue{{"empty", "", fine}}, states[1:]...),
 				"request_id": requestIDs(fine), "expected_seq": nil, "event_time": times, "incarnation": nil, "after": afters(),
 				"data": fieldMaps(16, 1<<10), "quiet_until": times},
 		},
@@ -266,7 +283,7 @@ func setField(m proto.Message, name string, value any) {
 		for _, e := range v {
 			r.Mutable(field).List().Append(protoreflect.ValueOfString(e))
 		}
-	case *timestamppb.Timestamp:
+	case proto.Message:
 		r.Set(field, protoreflect.ValueOfMessage(proto.Clone(v).ProtoReflect()))
 	case protoreflect.Enum:
 		r.Set(field, protoreflect.ValueOfEnum(v.Number()))

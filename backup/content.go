@@ -45,7 +45,7 @@ type sourceName struct {
 
 // mark keeps the highest of the marks that several shards have for a source.
 func (c *content) mark(r *statev1.SourceRecord) {
-	name := sourceName{r.GetNamespace(), r.GetSource(), r.GetSpec(), r.GetGroup()}
+	name := sourceName{r.GetNamespace(), r.GetPassed().GetPosition().GetSource(), r.GetPassed().GetSpec(), r.GetGroup()}
 	at, old := r.GetPassed().GetPosition(), c.sources[name].GetPassed().GetPosition()
 	if cmp.Or(cmp.Compare(at.GetMajor(), old.GetMajor()), cmp.Compare(at.GetMinor(), old.GetMinor())) >= 0 {
 		c.sources[name] = r

@@ -51,6 +51,14 @@ func TestDataNeverReachesANodeThatWouldIgnoreIt(t *testing.T) {
 			_, err := c.Transition(ctx, "x", "pay", "", WithQuietUntil(time.Now()))
 			return err
 		},
+		"state": func(ctx context.Context, c *Client) error {
+			_, err := c.Transition(ctx, "x", "", "paid")
+			return err
+		},
+		"position": func(ctx context.Context, c *Client) error {
+			_, err := c.Transition(ctx, "x", "pay", "paid", WithPosition(&Position{Source: "log"}))
+			return err
+		},
 		"clock": func(ctx context.Context, c *Client) error {
 			_, err := c.Init(ctx, "order", "x", WithEventClock())
 			return err

@@ -108,6 +108,9 @@ func (s *stepper) sendStep(ctx context.Context, sc stepCall) (resp *spexv1.StepR
 		defer cancel()
 	}
 	if spec, version := sc.begins(); version != nil {
+		if sc.step != nil && *version == 0 { // a queued call does not remember that the manager chose the version
+			defer func() { *version = 0 }()
+		}
 		resp, err = s.versions.callWithVersion(spec, version, &sc.pinned, func() (*spexv1.StepResponse, error) { return s.exchange(ctx, sc) })
 	} else {
 		resp, err = s.exchange(ctx, sc)

@@ -59,7 +59,7 @@ func (s *Shard) eraseRecord(rec *record) {
 	} else {
 		s.expiring.Delete(rec.expiry())
 	}
-	s.marks.keep(rec.key, rec.spec.Name, groupOf(rec.key), rec.positions.all())
+	s.marks.keep(rec.key, groupOf(rec.key), rec.positions.all())
 	s.remove(rec)
 }
 

@@ -66,7 +66,9 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 		if repeated && res.Err == nil {
 			return res
 		}
-		s.markIfErased(c.GetKey())
+		if rec == nil && s.marks.cover(key.Namespace, groupOf(key), positionOf(o.GetPosition(), "", 0)) {
+			s.markIfErased(c.GetKey()) // the log has the record of an erased instance again
+		}
 		return Result{Value: s.noStepAnswer(key, rec, effectAlreadyRead)}
 	}
 	if err := s.roomForSource(rec, o.GetPosition()); err != nil {
@@ -76,7 +78,7 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 		res = s.newObservation(key, rec, c, body)
 	}
 	if res.Err == nil && o.GetPosition() != nil {
-		s.movePosition(key, o.GetPosition())
+		s.movePosition(key, c)
 	}
 	return res
 }
@@ -268,7 +270,7 @@ func (s *Shard) beginObserved(key Key, rec *record, c *statev1.Step, req request
 		req.effect, next.live.adopted = effectAdopted, true
 	}
 	res := s.storeSteps(next, p, append([]planned{first}, rest...), req)
-	s.began(rec, next, first.t.To)
+	s.began(next, first.t.To)
 	return res
 }
 

@@ -1,9 +1,12 @@
 package fsm
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/internal/rules/compile"
@@ -137,4 +140,132 @@ func observedText(effect typesv1.Effect, kind typesv1.StepKind, o Outcome, j *ty
 		text += "\n  " + j.GetExplanation()
 	}
 	return text
+}
+
+// seen is an observation of a state.
+func seen(id, state string, o *statev1.Observation) *statev1.Command {
+	return stepCommand(Key{"default", id}, "", state, &statev1.Step{Observation: o})
+}
+
+func TestSourcesAreBounded(t *testing.T) {
+	l, s := newShardLog(t)
+	l.do(installFile(t, "job"))
+	s.marks.limit = 20
+	from := func(id string, source int, global bool) *statev1.Command {
+		at := &typesv1.Position{Source: numbered("file-", source), Major: 1, Global: global}
+		return seen(id, "active", &statev1.Observation{Mode: statev1.Observation_MODE_ADOPT, Spec: "job", SpecVersion: 1, Position: at})
+	}
+	wantEffect := func(cmd *statev1.Command, want typesv1.Effect) {
+		t.Helper()
+		l.now = l.now.Add(time.Second)
+		if got := l.do(cmd).(*StepResult).Effect; got != want {
+			t.Fatalf("%v: %v, want %v", cmd, got, want)
+		}
+	}
+	for n := range MaxSources {
+		l.do(from("local", n, false))
+		l.do(from("global", n, true))
+	}
+	l.refused(typesv1.Reason_REASON_LIMIT_EXCEEDED, from("local", MaxSources, false))
+	for n := range 100 {
+		wantEffect(from("global", MaxSources+n, true), typesv1.Effect_EFFECT_UNCHANGED)
+		wantEffect(from("global", n, true), typesv1.Effect_EFFECT_ALREADY_READ) // the source that has just made room
+	}
+	if v, _ := s.Instance(Key{"default", "global"}); len(v.Positions()) != MaxSources || s.marks.tree.Len() > 20 {
+		t.Errorf("%d positions and %d marks", len(v.Positions()), s.marks.tree.Len())
+	}
+	l.now = l.now.Add(DedupeWindow)
+	wantEffect(from("local", MaxSources, false), typesv1.Effect_EFFECT_UNCHANGED)
+}
+
+func TestAnIdentifierThatChangesItsSpecificationKeepsBothMarks(t *testing.T) {
+	l, _ := newShardLog(t)
+	l.do(installFile(t, "job"))
+	l.do(installFile(t, "order"))
+	var records []*statev1.Command
+	for i, name := range []string{"job", "job", "order", "order"} {
+		mode := []statev1.Observation_Mode{statev1.Observation_MODE_BEGINS, statev1.Observation_MODE_FORGET}[i%2]
+		records = append(records, seen("a", "", &statev1.Observation{Mode: mode, Spec: name, SpecVersion: 1, Position: &typesv1.Position{Source: "log", Major: uint64(i), Global: true}}))
+	}
+	l.entry(records...)
+	l.entry(leadCommand(1))
+	l.now = l.now.Add(2 * DedupeWindow)
+	for i, res := range l.entry(records...) {
+		if res.Err != nil || res.Value.(*StepResult).Effect != typesv1.Effect_EFFECT_ALREADY_READ {
+			t.Errorf("record %d: %s", i, describe(res))
+		}
+	}
+}
+
+func TestDryRunsAndMigrationsOfObservedHistories(t *testing.T) {
+	w := newTills(t, tillEnded+byName)
+	w.do(seen("a", "locked", &statev1.Observation{Mode: statev1.Observation_MODE_ADOPT, Spec: "till", SpecVersion: 1}))
+	w.do(seen("a", "ended", &statev1.Observation{}))
+	w.do(seen("a", "open", &statev1.Observation{}))
+	w.do(seen("a", "open", &statev1.Observation{FromState: "locked"}))
+	w.step("a", "put 1")
+	w.do(seen("a", "locked", &statev1.Observation{Mode: statev1.Observation_MODE_RESYNC}))
+	w.step("a", "unlock")
+	w.step("a", "take 5")
+	w.wait(time.Hour)
+	const reopens = "  - {from: ended, action: reopen, to: open}\n"
+	for next, want := range map[string]string{
+		tillEnded + byName + "description: the same\n": "[]",
+		tillEnded + reopens + byName:                   "[allowed3]",
+		reopens + byName:                               "[allowed3 forbidden2]",
+		// The lock may have been in the gap, and so may more puts.
+		tillEnded + byName + withRules(covered, lockSoon): "[unchecked9]",
+	} {
+		if res, got := w.try(next, 100); fmt.Sprint(got) != want || res.Undecided > 0 {
+			t.Errorf("with %s: %v and %d undecided, want %s", next, got, res.Undecided, want)
+		}
+	}
+	if moves := w.migrate(tillEnded + byName + withRules(covered, lockSoon)); len(moves) != 1 || !moves[0].Unchecked || moves[0].Overdue {
+		t.Errorf("the migration: %+v", moves)
+	}
+	w.reload()
+	if res := w.step("a", "take 5"); !w.view("a").Adopted || len(res.Findings.Rules(rules.Unchecked)) != 1 {
+		t.Errorf("after the migration: %s", describe(Result{Value: res}))
+	}
+}
+
+func TestObservationsAreDecodedQuickly(t *testing.T) {
+	at := &typesv1.Position{Source: "log", Major: 1 << 40, Minor: 200, Global: true}
+	s, entry := NewShard(), encode(t, base, seen("a", "active", &statev1.Observation{Position: at, Behind: at, SpecVersion: 300}))
+	if allocations := testing.AllocsPerRun(10, func() { s.decoder.Decode(entry) }); allocations > 8 {
+		t.Errorf("%v allocations", allocations)
+	}
+	at.ProtoReflect().SetUnknown([]byte{0xf8, 0x3f, 1})
+	for name, data := range map[string][]byte{
+		"an unknown field": encode(t, base, seen("a", "active", &statev1.Observation{Position: at})),
+		"an unknown mode":  encode(t, base, seen("a", "active", &statev1.Observation{Mode: 99})),
+		"no text":          bytes.ReplaceAll(entry, []byte("log"), []byte("l\xffg")),
+	} {
+		if _, err := s.Apply(1, data); err == nil {
+			t.Errorf("an entry with %s was applied", name)
+		}
+	}
+}
+
+// BenchmarkObservations applies entries of 16 states with positions to 32 instances.
+func BenchmarkObservations(b *testing.B) {
+	l, s := newShardLog(b)
+	l.do(installFile(b, "job"))
+	b.ReportAllocs()
+	for n := 0; b.Loop(); {
+		b.StopTimer()
+		cmds := make([]*statev1.Command, stepsPerEntry)
+		for i := range cmds {
+			at := &typesv1.Position{Source: "jobs/postgres", Major: 1<<32 + uint64(n), Global: true}
+			cmds[i] = seen(numbered("job-", n%32), []string{"created", "active"}[n/32%2], &statev1.Observation{Mode: statev1.Observation_MODE_ADOPT, Spec: "job", SpecVersion: 1, Position: at})
+			cmds[i].GetStep().RequestId = requestID(l.now, n)
+			n++
+		}
+		l.index, l.now = l.index+1, l.now.Add(time.Millisecond)
+		data := encode(b, l.now, cmds...)
+		b.StartTimer()
+		if _, err := s.Apply(l.index, data); err != nil {
+			b.Fatal(err)
+		}
+	}
 }

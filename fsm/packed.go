@@ -25,7 +25,7 @@ const maxPacked = 32
 type packer struct {
 	specs       numbering[SpecKey]
 	transitions numbering[model.Transition]
-	sources     numbering[string]
+	streams     numbering[stream]
 	judgements  dictionary[typesv1.Judgement, *typesv1.Judgement]
 	violations  dictionary[statev1.RunViolationRecord, *statev1.RunViolationRecord]
 	buf         []byte

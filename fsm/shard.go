@@ -338,7 +338,7 @@ func (s *Shard) expire(commands int) {
 			s.retention.forgotten = max(s.retention.forgotten, e.at)
 		}
 		s.expiring.Delete(e)
-		s.marks.keep(r.key, r.spec.Name, 0, r.positions.all())
+		s.marks.keep(r.key, 0, r.positions.all())
 		s.remove(r)
 		removed++
 	}

@@ -52,7 +52,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	next.live.initRequest, next.live.initHash = c.GetRequestId(), body.Hash
 	res := s.storeStep(next, sp, model.Init(state), request{id: c.GetRequestId(), kind: requests.Init, hash: body.Hash, given: given{eventTime: c.GetEventTime()}, arrived: s.now})
 	if res.Err == nil {
-		s.began(rec, next, state)
+		s.began(next, state)
 		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
 	}
 	return res
@@ -90,19 +90,10 @@ func (s *Shard) nextRecord(key Key, old *record, p *specState, meta map[string]s
 	return next
 }
 
-// began counts and reports an instance that has its first step. old is as in nextRecord.
-func (s *Shard) began(old, rec *record, state string) {
+// began counts and reports an instance that has its first step.
+func (s *Shard) began(rec *record, state string) {
 	s.live++
-	s.keepPositionsOf(old, rec.spec)
 	first := StepRef{Key: rec.key, Incarnation: rec.incarnation, Seq: 1}
 	s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: rec.spec.Proto(), Step: first.Proto(), State: state})
 	s.beginHolds(rec)
-}
-
-// keepPositionsOf is called when an identifier gets a new instance. If that has another specification than the last, its marks
-// will not count for the records of the last.
-func (s *Shard) keepPositionsOf(old *record, next SpecKey) {
-	if old != nil && old.spec.Name != "" && old.spec.Name != next.Name {
-		s.marks.keep(old.key, old.spec.Name, groupOf(old.key), old.positions.all())
-	}
 }

@@ -44,7 +44,6 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 		s.live--
 		next.lost = nil
 	}
-	s.keepPositionsOf(rec, sp.key)
 	next.live.seq, next.live.state, next.live.history.first, next.live.rules = 1, c.GetState(), 2, sp.ruleSet.Unknown()
 	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.now, Kind: requests.Mock, Incarnation: next.incarnation, Seq: 1, Verdict: typesv1.Verdict_VERDICT_OK, Index: s.applied}
 	if done.ID != "" {

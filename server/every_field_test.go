@@ -19,6 +19,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
@@ -30,6 +32,11 @@ import (
 // steering has the fields of a request that only say where its step goes. A history must have every other field, under the
 // same name.
 var steering = []protoreflect.Name{"namespace", "id", "request_id", "incarnation", "after", "quiet_until"}
+
+// observing has the fields that observeAlong tests. Some of them exclude each other.
+var observing = []protoreflect.Name{
+	"from_state", "position", "spec", "adopt", "skip_unknown", "begins", "snapshot", "resync", "forget", "spec_version", "meta", "event_clock", "min_catalog_index",
+}
 
 // renamed has the fields that a history calls otherwise.
 var renamed = map[protoreflect.Name]protoreflect.Name{"to_state": "state", "expected_seq": "seq"}
@@ -49,6 +56,10 @@ func TestEveryFieldAlongEveryEntrance(t *testing.T) {
 	c := dial(first)
 	_, err := c.ApplySpecification(ctx, bell())
 	noError(t, err)
+	timed := bell()
+	timed.Name, timed.TransitionTimeout = "timed", durationpb.New(time.Hour)
+	_, err = c.ApplySpecification(ctx, timed)
+	noError(t, err)
 	begun, err := c.Init(ctx, "bell", "id")
 	noError(t, err)
 	// There is one shard, so one of the two nodes forwards.
@@ -56,6 +67,7 @@ func TestEveryFieldAlongEveryEntrance(t *testing.T) {
 		cfg.Name, cfg.Expect, cfg.Gossip, cfg.Join = "n2", 0, "127.0.0.1:0", []string{first.GossipAddr()}
 	})
 	var sent []*spexv1.TransitionRequest
+	observed := map[string]*spexv1.GetHistoryResponse{}
 	for node, s := range []*Server{first, second} {
 		conn, err := grpc.NewClient(s.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 		noError(t, err)
@@ -64,6 +76,9 @@ func TestEveryFieldAlongEveryEntrance(t *testing.T) {
 		maps.Copy(entrances, httpEntrances(t, "http://"+s.HTTPAddr()))
 		for name, send := range entrances {
 			r := filled.All(&spexv1.TransitionRequest{})
+			for _, f := range observing {
+				r.ProtoReflect().Clear(r.ProtoReflect().Descriptor().Fields().ByName(f))
+			}
 			r.RequestId, r.ExpectedSeq = fmt.Sprint(name, node), uint64(len(sent)+2)
 			if d := send(proto.CloneOf(r)); !strings.Contains(d.GetMessage(), "together with expected_seq") {
 				t.Errorf("%s lost after or expected_seq: %v", r.RequestId, d)
@@ -79,6 +94,7 @@ func TestEveryFieldAlongEveryEntrance(t *testing.T) {
 				}
 			}
 			sent = append(sent, r)
+			observed[r.RequestId] = observeAlong(ctx, t, c, r.RequestId, send)
 		}
 	}
 	wantHistory(ctx, t, c, sent)
@@ -90,6 +106,63 @@ func TestEveryFieldAlongEveryEntrance(t *testing.T) {
 	_, err = backup.Restore(ctx, restored, dir, m.Name, backup.RestoreOptions{Progress: silent})
 	noError(t, err)
 	wantHistory(ctx, t, restored, sent)
+	for id, want := range observed {
+		got, err := restored.HistoryPage(ctx, id, "")
+		noError(t, err)
+		if got.Read = want.Read; !proto.Equal(got, want) {
+			t.Errorf("restored as %v\nwant %v", got, want)
+		}
+	}
+}
+
+// observeAlong sends requests that have all fields of observing, each in a way that shows if it is lost. It returns the history.
+func observeAlong(ctx context.Context, t *testing.T, c *client.Client, id string, send stepEntrance) *spexv1.GetHistoryResponse {
+	t.Helper()
+	at := func(n uint64) *typesv1.Position {
+		return &typesv1.Position{Source: "log", Major: n, Minor: 2, Global: true}
+	}
+	const accepted = typesv1.Reason_REASON_UNSPECIFIED
+	for i, step := range []struct {
+		request *spexv1.TransitionRequest
+		want    typesv1.Reason
+	}{
+		{&spexv1.TransitionRequest{ToState: "on", SkipUnknown: true}, accepted},
+		{&spexv1.TransitionRequest{ToState: "on", Spec: "bell", Adopt: true, SpecVersion: 9}, typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND},
+		{&spexv1.TransitionRequest{Spec: "bell", Begins: true}, accepted},
+		{&spexv1.TransitionRequest{Action: "ring", ExpectedSeq: 2}, accepted},
+		{&spexv1.TransitionRequest{Forget: true}, accepted},
+		{&spexv1.TransitionRequest{ToState: "on", Spec: "bell", Adopt: true, Meta: map[string]string{"k": "v"}, MinCatalogIndex: 1 << 40, Position: at(1)}, accepted},
+		{&spexv1.TransitionRequest{ToState: "off", Spec: "bell", Snapshot: true}, accepted},
+		{&spexv1.TransitionRequest{ToState: "off", Spec: "bell", Resync: true}, accepted},
+		{&spexv1.TransitionRequest{Action: "ring", FromState: "on", Position: at(3)}, accepted},
+		{&spexv1.TransitionRequest{Forget: true, Position: at(2)}, accepted},
+	} {
+		step.request.Namespace, step.request.Id = "namespace", id
+		if d := send(step.request); d.GetReason() != step.want || d != nil && step.want == accepted {
+			t.Fatalf("%s, request %d: %v", id, i, d)
+		}
+	}
+	// Only with an event clock does a timeout pass by quiet_until.
+	late := &spexv1.TransitionRequest{
+		Namespace: "namespace", Id: id + "-late", ToState: "on", Spec: "timed", Snapshot: true,
+		EventClock: true, EventTime: &timestamppb.Timestamp{Seconds: 1}, QuietUntil: &timestamppb.Timestamp{Seconds: 7200},
+	}
+	if d := send(late); d != nil {
+		t.Fatalf("%s: %v", late.Id, d)
+	}
+	if got, err := c.Get(ctx, late.Id); err != nil || !got.Instance.TimedOut {
+		t.Errorf("%s lost event_clock or quiet_until: %v, %v", id, got, err)
+	}
+	h, err := c.HistoryPage(ctx, id, "")
+	noError(t, err)
+	var kinds []string
+	for _, s := range h.Steps {
+		kinds = append(kinds, strings.TrimPrefix(s.Kind.String(), "STEP_KIND_"))
+	}
+	if in := h.Instance; fmt.Sprint(kinds) != "[ADOPTED RESYNCED MISSED UNSPECIFIED]" || !in.Adopted || in.Meta["k"] != "v" || len(in.Positions) != 1 || !proto.Equal(in.Positions[0], at(3)) {
+		t.Errorf("%s lost a field: %v", id, h)
+	}
+	return h
 }
 
 func wantHistory(ctx context.Context, t *testing.T, c *client.Client, sent []*spexv1.TransitionRequest) {
@@ -119,7 +192,7 @@ func httpEntrances(t *testing.T, url string) map[string]stepEntrance {
 		return func(r *spexv1.TransitionRequest) *typesv1.ErrorDetail {
 			step, err := protojson.Marshal(r)
 			noError(t, err)
-			resp, err := web.Post(url+path, "application/"+kind, bytes.NewReader(fmt.Appendf(nil, format, step)))
+			resp, err := web.Post(url+strings.Replace(path, "/id/", "/"+r.Id+"/", 1), "application/"+kind, bytes.NewReader(fmt.Appendf(nil, format, step)))
 			noError(t, err)
 			body, err := io.ReadAll(resp.Body)
 			noError(t, errors.Join(err, resp.Body.Close()))

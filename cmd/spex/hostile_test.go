@@ -225,6 +225,7 @@ var hostileCommands = map[string][]string{
 	"spex instance get":         {"a"},
 	"spex instance init":        {"a", "b"},
 	"spex instance list":        {},
+	"spex instance adopt":       {"a", "b", "c"},
 	"spex instance mock":        {"a", "b", "c"},
 	"spex instance transition":  {"a", "b", "c"},
 	"spex lts convert":          {"FILE", "-"},

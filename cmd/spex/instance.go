@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/model"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -32,6 +33,7 @@ func newInstanceCommand(a *cli.App) *cobra.Command {
 	},
 		newInstanceInitCommand(a),
 		newInstanceTransitionCommand(a),
+		newInstanceAdoptCommand(a),
 		newInstanceMockCommand(a),
 		newInstanceGetCommand(a),
 		newInstanceListCommand(a),
@@ -83,6 +85,7 @@ func newInstanceTransitionCommand(a *cli.App) *cobra.Command {
 	var requestID string
 	var after, data []string
 	var expected uint64
+	var observation observationFlags
 	cmd := &cobra.Command{
 		Use:   "transition ID ACTION [STATE]",
 		Short: "Record a step of an instance",
@@ -90,12 +93,16 @@ func newInstanceTransitionCommand(a *cli.App) *cobra.Command {
 internal action. Without STATE, the specification determines the new state; an action
 that it does not allow there leads where it always does, or leaves the instance in its state.
 
+With an empty ACTION, Spex takes the action that leads to STATE. If none does, the step is
+forbidden. If the instance is in STATE already, there is no step.
+
 With --after the step waits for steps that other programs have yet to report: Spex stores
 it, and judges it when they have arrived, or after the cause_timeout of the specification.
 
 ` + conformanceHelp,
 		Example: `  spex instance transition order-17 pay paid --data amount=59.90
-  spex instance transition order-17 ship --request-id parcel-4 --after payment-9`,
+  spex instance transition order-17 ship --request-id parcel-4 --after payment-9
+  spex instance transition order-18 '' shipped --from-state paid --adopt order`,
 		Args: cli.RangeArgs(2, "ID", "ACTION", "STATE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			state := ""
@@ -104,11 +111,18 @@ it, and judges it when they have arrived, or after the cause_timeout of the spec
 					return cli.Usagef("STATE is empty: omit it to take the state from the specification")
 				}
 			}
+			if args[1] == "" && state == "" {
+				return cli.Usagef("ACTION is empty: give STATE, and Spex finds the action")
+			}
 			fields, err := parsePairs("--data", data)
 			if err != nil {
 				return err
 			}
-			opts := []client.StepOption{client.WithData(fields)}
+			opts, err := observation.options()
+			if err != nil {
+				return err
+			}
+			opts = append(opts, client.WithData(fields))
 			if expected != 0 {
 				opts = append(opts, client.WithExpectedSeq(expected))
 			}
@@ -125,6 +139,7 @@ it, and judges it when they have arrived, or after the cause_timeout of the spec
 	}
 	cmd.Flags().StringArrayVar(&data, "data", nil, "`key=value` kept with the step, for rules; repeatable")
 	cmd.Flags().StringArrayVar(&after, "after", nil, "`request-id` of a step that this one follows from, repeatable")
+	observation.register(cmd)
 	cmd.Flags().Uint64Var(&expected, "expected-seq", 0, "sequence number that the step must get (default: any)")
 	cmd.Flags().StringVar(&requestID, "request-id", "", "request id, which makes the call idempotent: a retry with the same one has no further effect (default: a new one)")
 	return cmd
@@ -165,13 +180,17 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 		drawHeldStep(w, p, r)
 		return
 	}
+	if noStepMeanings[r.Effect] != "" {
+		drawNoStep(w, p, r)
+		return
+	}
 	c := conformanceCell(r.Conformance)
 	if c.Text += conformanceMeanings[r.Conformance]; len(r.UncheckedRules) > 0 && r.Conformance == client.ConformanceOK {
 		c = cli.Cell{Text: c.Text + ", with " + cli.Plural(len(r.UncheckedRules), "unchecked rule"), Style: cli.Warn}
 	}
 	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(c.Style, c.Text))
 	var l cli.Pairs
-	l.Add("  step", fmt.Sprintf("%d: %s", r.Seq, showTransition(r.FromState, r.Action, r.State)))
+	l.Add("  step", fmt.Sprintf("%d: %s", r.Seq, r.showStep()))
 	l.Add("  spec", fmt.Sprintf("%s version %d", r.Spec, r.SpecVersion))
 	if r.Explanation != "" {
 		l.Add("  why", r.Explanation)
@@ -180,6 +199,11 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 		l.Add("  note", "not rejected: on_error.rule accepts steps that break a rule")
 	} else if r.Conformance == client.ConformanceForbidden && !r.Rejected {
 		l.Add("  note", "not rejected: the model is learning, or on_error accepts forbidden steps")
+	}
+	if r.Effect == "adopted" && r.Seq > 1 {
+		l.Add("  note", "the instance was unknown, and was adopted in "+r.FromState+" first")
+	} else if r.Judgement != nil && r.Judgement.Reason == model.ReasonMultipleInitial {
+		l.Add("  note", "for instances that are already under way, use spex instance adopt")
 	}
 	if r.Duplicate {
 		l.Add("  note", "already recorded: this is the first answer again")

@@ -58,12 +58,12 @@ func drawHeldSteps(w io.Writer, p cli.Painter, steps []heldStepJSON) {
 	t.Write(w, p)
 }
 
-// showUnapplied writes a held or lost step, which may name no state.
+// showUnapplied writes a held or lost step, which may name no action or no state.
 func showUnapplied(action, state string) string {
 	if state == "" {
 		return action
 	}
-	return action + " to " + state
+	return strings.TrimSpace(action + " to " + state)
 }
 
 // lostStepJSON is a held step that could not be applied.

@@ -73,6 +73,7 @@ func readInstance(ctx context.Context, c *client.Client, id string, stale bool) 
 	out := instanceHistoryJSON{
 		instanceJSON: instanceToJSON(got.GetInstance()),
 		History:      []stepJSON{},
+		Positions:    cli.MapSlice(got.GetInstance().GetPositions(), positionToJSON),
 		HeldSteps:    heldStepsToJSON(got.GetHeld()),
 		LostSteps:    cli.MapSlice(got.GetLost(), lostStepToJSON),
 		Read:         readToJSON(got.GetRead(), stale),
@@ -108,6 +109,7 @@ func readNewest(ctx context.Context, c *client.Client, id string, stale bool, n 
 		instanceJSON: instanceToJSON(got.GetInstance()),
 		FirstKeptSeq: got.GetFirstKeptSeq(),
 		History:      []stepJSON{},
+		Positions:    cli.MapSlice(got.GetInstance().GetPositions(), positionToJSON),
 		HeldSteps:    heldStepsToJSON(got.GetHeld()),
 		LostSteps:    cli.MapSlice(got.GetLost(), lostStepToJSON),
 		NextPage:     got.GetNextPageToken(),
@@ -138,7 +140,14 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 	for _, key := range slices.Sorted(maps.Keys(i.Meta)) {
 		l.Add("meta "+key, i.Meta[key])
 	}
-	l.Add("created", time.Time(i.CreatedAt))
+	for _, at := range i.Positions {
+		l.Add("read to", at.String())
+	}
+	if i.Adopted {
+		l.Add("adopted", time.Time(i.CreatedAt))
+	} else {
+		l.Add("created", time.Time(i.CreatedAt))
+	}
 	l.Add("updated", time.Time(i.UpdatedAt))
 	switch deadline := time.Time(i.Deadline); {
 	case i.TimedOut:
@@ -159,7 +168,7 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 
 	t := cli.NewTable("SEQ", "TIME", "ACTION", "STATE", "CONFORMANCE")
 	for _, s := range i.History {
-		t.Row(s.Seq, happened(s.EventTime, s.Time), s.Action, s.State, conformanceCell(s.Conformance))
+		t.Row(s.Seq, happened(s.EventTime, s.Time), showAction(s.Action, s.Kind), s.State, conformanceCell(s.Conformance))
 		addNotes(t, s.notes()...)
 	}
 	t.Write(w, p)

@@ -55,7 +55,7 @@ type judgementJSON struct {
 	Grade              *string `json:"grade"` // the grade of the model with the step; null unless it has one initialisation
 }
 
-// stepResultJSON is the answer of instance init and instance transition.
+// stepResultJSON is the answer of instance init, instance transition and instance adopt.
 type stepResultJSON struct {
 	Namespace   string `json:"namespace"`
 	ID          string `json:"id"` // the identifier of the instance
@@ -63,7 +63,9 @@ type stepResultJSON struct {
 	Seq         uint64 `json:"seq"`
 	FromState   string `json:"from_state"`
 	Action      string `json:"action"`
-	State       string `json:"state"` // the state after the step
+	State       string `json:"state"`  // the state after the step
+	Effect      string `json:"effect"` // an [effect](#values-that-many-commands-use)
+	Kind        string `json:"kind"`   // a [kind of step](#values-that-many-commands-use)
 	outcomeJSON
 	Verdict   string         `json:"verdict"`
 	Judgement *judgementJSON `json:"judgement"`
@@ -111,6 +113,7 @@ type instanceJSON struct {
 	Conformance string            `json:"conformance"` // the worst of its steps, in the order `ok`, `new`, `pending`, `unclear`, `forbidden`
 	Seq         uint64            `json:"seq"`         // the sequence number of its last step
 	Meta        map[string]string `json:"meta"`        // the metadata that it began with
+	Adopted     bool              `json:"adopted"`     // it was first seen in the middle of its life
 	CreatedAt   jsonTime          `json:"created_at"`  // the time of its first step
 	UpdatedAt   jsonTime          `json:"updated_at"`  // the time of its last step
 	OffModel    bool              `json:"off_model"`
@@ -139,6 +142,7 @@ type stepJSON struct {
 	FromState string   `json:"from_state"`
 	Action    string   `json:"action"`
 	State     string   `json:"state"` // the state after the step
+	Kind      string   `json:"kind"`  // a [kind of step](#values-that-many-commands-use)
 	Time      jsonTime `json:"time"`  // when the step was stored
 	EventTime jsonTime `json:"event_time"`
 	outcomeJSON
@@ -170,6 +174,7 @@ type instanceHistoryJSON struct {
 	History      []stepJSON     `json:"history"`        // the kept steps, oldest first; with `--history N` the last N, newest first
 	HeldSteps    []heldStepJSON `json:"held_steps"`     // in the order of their arrival; empty with `--page`
 	LostSteps    []lostStepJSON `json:"lost_steps"`     // held steps that could not be applied, oldest first; empty with `--page`
+	Positions    []positionJSON `json:"positions"`      // the last position of each source
 	NextPage     string         `json:"next_page"`      // with `--history`, the `--page` for older steps; empty if there are none
 	Read         readJSON       `json:"read"`           // how fresh the response is
 }

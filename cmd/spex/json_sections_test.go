@@ -16,7 +16,7 @@ var jsonCommands = []jsonSection{
 	{"spec list", "[]main.specInfoJSON", "It is sorted by name."},
 	{"spec delete", "main.specDeletedJSON", ""},
 	{"spec lint", "[]main.lintJSON", "It has one element for each file."},
-	{"instance init, instance transition, instance mock", "main.stepResultJSON", ""},
+	{"instance init, instance transition, instance adopt, instance mock", "main.stepResultJSON", ""},
 	{"instance get", "main.instanceHistoryJSON", ""},
 	{"instance list", "[]main.instanceJSON", "It is ordered by shard and id, or with `--sort` the latest first.\n" +
 		"Instances for which `--where` has no value are missing; standard error has their number.\n" +

@@ -90,7 +90,7 @@ func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	case noStep:
 		return fmt.Sprintf("no %q came before step %d. If that is allowed, let the rule test for it with count.", f.Field, f.Seq)
 	case noTotals:
-		return "its totals lack earlier steps. One had no key, or the instance was mocked, or migrated without its whole history."
+		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history."
 	case overLimit:
 		return fmt.Sprintf("the instance has reached the limit of %d keys or %d KiB of totals. Divide it into several instances.", spec.MaxKeys, spec.MaxTotalsBytes>>10)
 	}

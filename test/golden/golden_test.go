@@ -123,7 +123,21 @@ func TestOpensReleasedData(t *testing.T) {
 			if err != nil || status != http.StatusOK {
 				t.Errorf("a new step: %d, %v, %v", status, answer, err)
 			}
+			if before.Level >= rulesLevel {
+				wantTotals(t, s.HTTPAddr())
+			}
 		})
+	}
+}
+
+// wantTotals checks the totals of rulesStory, which only new steps show.
+func wantTotals(t *testing.T, address string) {
+	t.Helper()
+	for _, step := range [][2]string{{"40.50", "ok"}, {"0.01", "forbidden"}} {
+		_, answer, err := ask(address, booked("ruled", `"action": "withdraw", "data": {"card": "a", "amount": "`+step[0]+`"}`))
+		if problems := lost("", map[string]any{"conformance": step[1], "unchecked_rules": []any{}}, answer); err != nil || len(problems) > 0 {
+			t.Errorf("a withdrawal of %s: %v, %v", step[0], problems, err)
+		}
 	}
 }
 

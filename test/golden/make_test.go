@@ -38,6 +38,9 @@ func TestMake(t *testing.T) {
 			if last.Level = levelOf(t, client); last.Level >= lookupLevel {
 				todo = append(lookupStory(), todo...)
 			}
+			if last.Level >= rulesLevel {
+				todo = append(rulesStory(), todo...)
+			}
 			if last.Level >= erasureLevel {
 				todo = append(erasureStory(), todo...)
 			}

@@ -133,9 +133,75 @@ func erasureStory() []call {
 	}
 }
 
+const (
+	// rulesLevel is the feature level that rulesStory needs.
+	rulesLevel = 7
+	bank       = "/v1/namespaces/bank/"
+	account    = `name: account
+model: specification
+data: {amount: number, card: text}
+timeouts: {frozen: 30d}
+transitions:
+  - {from: open, action: deposit, to: open}
+  - {from: open, action: withdraw, to: open}
+  - {from: open, action: freeze, to: frozen}
+  - {from: frozen, action: thaw, to: open}
+  - {from: open, action: close, to: closed}
+rules:
+  - {name: covered, action: withdraw, per: [card], require: sum.withdraw.amount + data.amount <= sum.deposit.amount}
+  - {name: refilled, action: withdraw, per: [card], expect: deposit, within: 60d}
+`
+)
+
+// booked is a step of an account.
+func booked(id, fields string) call {
+	return call{"POST", bank + "instances/" + id + "/transitions", "{" + fields + "}"}
+}
+
+// read is a step of an account that was read from a log.
+func read(id string, position int, fields string) call {
+	return booked(id, fmt.Sprintf(`"spec": "account", "position": {"source": "log", "major": %d, "global": true}, %s`, position, fields))
+}
+
+// rulesStory stores totals, open deadlines, the timeout of a state, every kind of step, and positions: of instances, of
+// tombstones, and of an erased instance.
+func rulesStory() []call {
+	return []call{
+		{"POST", bank + "specifications", account},
+		{"POST", bank + "instances", `{"spec": "account", "id": "ruled"}`},
+		booked("ruled", `"action": "deposit", "data": {"amount": "100.50", "card": "a"}`),
+		booked("ruled", `"action": "withdraw", "data": {"amount": "60", "card": "a"}`),
+		booked("ruled", `"action": "withdraw", "data": {"amount": "1", "card": "b"}`),
+		read("adopted", 1, `"to_state": "open", "snapshot": true, "meta": {"branch": "north"}`),
+		read("adopted", 2, `"action": "withdraw", "data": {"amount": "5", "card": "a"}`),
+		read("adopted", 3, `"to_state": "frozen"`),
+		read("astray", 4, `"begins": true`),
+		read("astray", 5, `"from_state": "frozen", "to_state": "open", "request_id": "missed"`),
+		read("astray", 6, `"to_state": "closed", "resync": true`),
+		read("astray", 7, `"to_state": "open"`),
+		read("forgotten", 8, `"begins": true`),
+		read("forgotten", 9, `"forget": true`),
+		read("erased", 10, `"begins": true`),
+		{"POST", bank + "instances:erase", `{"ids": ["erased"]}`},
+	}
+}
+
+// rulesQuestions change nothing.
+func rulesQuestions() (list []call) {
+	for _, path := range []string{"deviations", "instances", "instances/ruled/history", "instances/adopted/history", "instances/astray/history"} {
+		list = append(list, call{"GET", bank + path, ""})
+	}
+	return append(list,
+		read("astray", 5, `"from_state": "frozen", "to_state": "open", "request_id": "missed"`),
+		read("adopted", 1, `"to_state": "open"`), read("forgotten", 8, `"begins": true`), read("erased", 10, `"begins": true`))
+}
+
 // questions are the calls whose answers later releases must repeat, about data that began at a feature level.
 func questions(level int) []call {
 	var list []call
+	if level >= rulesLevel {
+		list = rulesQuestions()
+	}
 	if level >= erasureLevel {
 		list = append(list, call{"GET", clinic + "deviations", ""}, call{"GET", clinic + "instances/private", ""})
 	}

@@ -52,13 +52,15 @@ func testANodeWithoutMemoryRefusesNewInstances(t *testing.T) {
 	}
 	n := 2
 	Eventually(t, "refusals by every shard", func() bool {
-		time.Sleep(time.Second) // an attempt that comes too early makes 40 instances
+		time.Sleep(time.Second) // an attempt that comes too early makes 60 instances
 		all := true
 		for range 20 { // over all shards
 			n++
 			_, err := cl.Init(testContext(t), "ram", fmt.Sprintf("ram-%d", n))
 			all = refused(err) && all
 			_, err = cl.Mock(testContext(t), "ram", fmt.Sprintf("mock-%d", n), "left")
+			all = refused(err) && all
+			_, err = cl.Transition(testContext(t), fmt.Sprintf("adopted-%d", n), "", "left", client.WithAdopt("ram"))
 			all = refused(err) && all
 		}
 		return all
@@ -75,6 +77,9 @@ func testANodeWithoutMemoryRefusesNewInstances(t *testing.T) {
 	if _, err := cl.Transition(testContext(t), "ram-1", "ping", "right"); err != nil {
 		t.Errorf("a step: %v", err)
 	}
+	if _, err := cl.Transition(testContext(t), "ram-2", "", "right", client.WithAdopt("ram")); err != nil {
+		t.Errorf("a step that need not adopt its instance: %v", err)
+	}
 	apply(t, cl, pingPong("ram-more"))
 	free[1].Store(5)
 	Eventually(t, "refusals of steps", func() bool {
@@ -86,6 +91,9 @@ func testANodeWithoutMemoryRefusesNewInstances(t *testing.T) {
 	}
 	if _, err := cl.Delete(testContext(t), "ram-2"); err != nil {
 		t.Errorf("a deletion: %v", err)
+	}
+	if _, err := cl.Transition(testContext(t), "ram-1", "", "", client.WithForget()); err != nil {
+		t.Errorf("a deletion by a step: %v", err)
 	}
 	free[1].Store(50)
 	Eventually(t, "new instances", func() bool {

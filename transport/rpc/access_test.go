@@ -315,6 +315,32 @@ func TestOtherSpecificationsAreRefused(t *testing.T) {
 	}
 }
 
+// A step of a batch that begins or deletes an instance is checked and recorded like an initialisation or a deletion.
+func TestObservationsInBatchesAreGuarded(t *testing.T) {
+	var log lockedBuffer
+	t.Run("server", func(t *testing.T) {
+		h, known := startGuarded(t, &fakeBackend{onSteps: func(_ context.Context, steps []*spexv1.TransitionRequest) (results []*spexv1.TransitionResult) {
+			for _, s := range steps {
+				if results = append(results, stepStored(s)); s.Forget {
+					results[len(results)-1].GetResponse().Effect = typesv1.Effect_EFFECT_FORGOTTEN
+				}
+			}
+			return results
+		}}, guard.On, &log)
+		resp, err := h.instances.TransitionBatch(withToken(apiContext(t), known.create(t, time.Time{}, "writer:shop/order")), &spexv1.TransitionBatchRequest{
+			Transitions: []*spexv1.TransitionRequest{
+				{Namespace: "shop", Id: "loan", Begins: true, Spec: "loan"}, {Namespace: "shop", Id: "kept", Begins: true, Spec: "order"}, {Namespace: "shop", Id: "gone", Forget: true},
+			},
+		})
+		if r := resp.GetResults(); err != nil || r[0].GetError().GetReason() != typesv1.Reason_REASON_PERMISSION_DENIED || r[1].GetError() != nil || r[2].GetError() != nil {
+			t.Errorf("%v, %v", resp, err)
+		}
+	})
+	if text := log.String(); !strings.Contains(text, "namespace=shop deleted=1 instances=[gone]") { // the guard writes it when it ends
+		t.Errorf("the log lacks the deletion:\n%s", text)
+	}
+}
+
 // TestLogModeAdmitsAll: nobody is refused, and the log has what would be.
 func TestLogModeAdmitsAll(t *testing.T) {
 	var log lockedBuffer

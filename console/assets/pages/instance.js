@@ -19,6 +19,18 @@ const timeOf = s => Date.parse(s.event_time || s.time);
 
 const dataOf = s => Object.keys(s.data).length ? h('span.data', null, Object.entries(s.data).map(([k, v]) => h('span', null, name(k), ' ', h('code', null, name(v))))) : null;
 
+// How a step came into the history, unless it was reported with its action.
+const kindNotes = {
+  STEP_KIND_INFERRED: 'inferred from the states', STEP_KIND_ADOPTED: 'first seen in this state',
+  STEP_KIND_RESYNCED: 'found in this state; the steps before it are unknown', STEP_KIND_MISSED: 'the next step came from this state',
+};
+
+const actionOf = s => s.kind === 'STEP_KIND_ADOPTED' ? 'adopted' : actionName(s.action);
+
+const kindNote = s => kindNotes[s.kind] && s.action !== '__unknown__' ? h('span.quiet', null, ` (${kindNotes[s.kind]})`) : null;
+
+const heldName = s => name(s.action || `to ${s.to_state}`);
+
 const toRule = (spec, version, rule) => h('a', { href: ruleLink(spec, version, rule) }, name(rule));
 
 const finding = (spec, version, f) => h(`div.why.${styleOfWord(wordOf(f))}`, null, ruleMark(wordOf(f)), f.rule ? [' ', toRule(spec, version, f.rule)] : null, ': ', name(f.explanation));
@@ -35,7 +47,7 @@ function line(spec, version, s, before, longest, here) {
   return h(`li${kind ? '.' + kind : ''}${here ? '.here' : ''}`, { id: `step-${s.seq}`, 'data-key': s.seq },
     h('span.seq', null, s.seq), h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
-    h('div', null, h('b', null, name(actionName(s.action))), s.action === s.state ? null : [' → ', name(s.state)], dataOf(s),
+    h('div', null, h('b', null, name(actionOf(s))), s.action === s.state ? null : [' → ', name(s.state)], kindNote(s), dataOf(s),
       deviates ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
         kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
       s.findings.map(f => finding(spec, version, f)),
@@ -58,10 +70,11 @@ export function view({ instance: i, steps, held, lost, first_kept_seq: first, ne
       ['broken', 'overdue', 'unchecked'].map(rules),
       'It is in ', h('b', null, name(i.state || 'no state yet')), ', last step ', ago(steps.length ? new Date(timeOf(steps.at(-1))).toISOString() : i.updated_at), '.']),
     !odd && i.run_violation ? h('p.explanation', null, name(i.run_violation.explanation)) : null,
-    facts([['Began', moment(steps[0]?.seq === '1' ? timeOf(steps[0]) : i.created_at)], ['Took', duration(steps.length ? timeOf(steps.at(-1)) - timeOf(steps[0]) : 0)], ['Steps', i.seq], i.deadline && [i.timed_out ? 'Timed out' : 'Times out', moment(i.deadline)],
+    facts([[i.adopted ? 'Adopted' : 'Began', moment(steps[0]?.seq === '1' ? timeOf(steps[0]) : i.created_at)], ['Took', duration(steps.length ? timeOf(steps.at(-1)) - timeOf(steps[0]) : 0)], ['Steps', i.seq], i.deadline && [i.timed_out ? 'Timed out' : 'Times out', moment(i.deadline)],
+      ...i.positions.slice(-3).map(p => ['Read to', name(`${p.source}:${p.major}.${p.minor}`)]),
       ...Object.entries(i.meta).slice(0, 12).map(([k, v]) => [name(k), name(v)])]),
-    held?.length ? h('p', null, `${count(held.length, 'step')} waits for others that have not arrived: `, held.slice(0, 5).map(s => name(s.action)).flatMap((x, n) => n ? [', ', x] : [x])) : null,
-    held.slice(0, 5).map(s => dataOf(s) && h('p', null, 'Held: ', h('b', null, name(s.action)), dataOf(s))),
+    held?.length ? h('p', null, `${count(held.length, 'step')} waits for others that have not arrived: `, held.slice(0, 5).map(heldName).flatMap((x, n) => n ? [', ', x] : [x])) : null,
+    held.slice(0, 5).map(s => dataOf(s) && h('p', null, 'Held: ', h('b', null, heldName(s)), dataOf(s))),
     i.expected.map(e => expectation(i, e)),
     lost.map(s => h('p.why.loss', null, h('b', null, 'Lost step'), ` of ${moment(timeOf(s))}: `, name(s.explanation))),
     h('div.split', null, h('div', null,

@@ -2400,7 +2400,7 @@ type Instance struct {
 	Expected []*Expectation `protobuf:"bytes,503,rep,name=expected,proto3" json:"expected,omitempty"`
 	// The instance was first seen in the middle of its life.
 	Adopted bool `protobuf:"varint,600,opt,name=adopted,proto3" json:"adopted,omitempty"`
-	// The last position of each source. Lists of instances leave them out.
+	// The last position of each source, the one that moved last at the end. Lists of instances have only the last four.
 	Positions     []*v1.Position `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

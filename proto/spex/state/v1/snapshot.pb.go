@@ -1920,9 +1920,11 @@ func (x *InstanceRecord) GetPositions() []*PositionRecord {
 
 // PositionRecord is the last position of a source, and when it was read, in unix nanoseconds.
 type PositionRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Position      *v1.Position           `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
-	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Position *v1.Position           `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
+	Time     int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	// The specification that its record was about; empty if that is unknown.
+	Spec          string `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1971,17 +1973,21 @@ func (x *PositionRecord) GetTime() int64 {
 	return 0
 }
 
-// SourceRecord stands for the global positions of a source that no identifier keeps any longer.
+func (x *PositionRecord) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+// SourceRecord stands for the global positions of a source and specification that no identifier keeps any longer.
 type SourceRecord struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Source    string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
 	// The highest of them.
-	Passed *PositionRecord `protobuf:"bytes,3,opt,name=passed,proto3" json:"passed,omitempty"`
-	// The specification of their instances; empty for identifiers that had none.
-	Spec string `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
+	Passed *PositionRecord `protobuf:"bytes,2,opt,name=passed,proto3" json:"passed,omitempty"`
 	// 0 if the record counts for all identifiers. Otherwise it counts for those whose hash gives this number.
-	Group         uint32 `protobuf:"varint,5,opt,name=group,proto3" json:"group,omitempty"`
+	Group         uint32 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2023,25 +2029,11 @@ func (x *SourceRecord) GetNamespace() string {
 	return ""
 }
 
-func (x *SourceRecord) GetSource() string {
-	if x != nil {
-		return x.Source
-	}
-	return ""
-}
-
 func (x *SourceRecord) GetPassed() *PositionRecord {
 	if x != nil {
 		return x.Passed
 	}
 	return nil
-}
-
-func (x *SourceRecord) GetSpec() string {
-	if x != nil {
-		return x.Spec
-	}
-	return ""
 }
 
 func (x *SourceRecord) GetGroup() uint32 {
@@ -4208,16 +4200,15 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05rules\x18\xf4\x03 \x01(\v2\x18.spex.state.v1.RuleStateR\x05rules\x128\n" +
 	"\aearlier\x18\x88\x04 \x03(\v2\x1d.spex.state.v1.EarlierVersionR\aearlier\x12\x19\n" +
 	"\aadopted\x18\xd8\x04 \x01(\bR\aadopted\x12<\n" +
-	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\"Y\n" +
+	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\"m\n" +
 	"\x0ePositionRecord\x123\n" +
 	"\bposition\x18\x01 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x12\n" +
-	"\x04time\x18\x02 \x01(\x03R\x04time\"\xa5\x01\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x12\n" +
+	"\x04spec\x18\x03 \x01(\tR\x04spec\"y\n" +
 	"\fSourceRecord\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
-	"\x06source\x18\x02 \x01(\tR\x06source\x125\n" +
-	"\x06passed\x18\x03 \x01(\v2\x1d.spex.state.v1.PositionRecordR\x06passed\x12\x12\n" +
-	"\x04spec\x18\x04 \x01(\tR\x04spec\x12\x14\n" +
-	"\x05group\x18\x05 \x01(\rR\x05group\"\x87\x02\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x125\n" +
+	"\x06passed\x18\x02 \x01(\v2\x1d.spex.state.v1.PositionRecordR\x06passed\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\rR\x05group\"\x87\x02\n" +
 	"\x0eEarlierVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x19\n" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +

@@ -1,0 +1,40 @@
+package api
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/filled"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+func TestFieldsOfAnObservationMustGoTogether(t *testing.T) {
+	at := &typesv1.Position{Source: "log"}
+	for says, r := range map[string]*spexv1.TransitionRequest{
+		"and so is to_state":             {Adopt: true, Spec: "job"},
+		"resync is set together":         {Snapshot: true, Resync: true, ToState: "on", Spec: "job"},
+		"together with adopt":            {Adopt: true, SkipUnknown: true, ToState: "on", Spec: "job"},
+		"empty although snapshot is set": {Snapshot: true, Spec: "job"},
+		"together with expected_seq":     {ToState: "on", Position: at, ExpectedSeq: 2},
+	} {
+		r.Id, r.RequestId = "x", "r"
+		if err := CheckTransition(r, nil); err == nil || !strings.Contains(strings.ReplaceAll(err.Error(), ": ", " "), says) {
+			t.Errorf("got %v, want %q", err, says)
+		}
+	}
+}
+
+// The test follows the schema: no field of an observation may reach a shard below its feature level, or get lost on its way there.
+func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
+	fields := (&spexv1.TransitionRequest{}).ProtoReflect().Descriptor().Fields()
+	for i := fields.ByName("from_state").Index(); i < fields.Len(); i++ {
+		r := &spexv1.TransitionRequest{Action: "go", ToState: "on"}
+		filled.Field(r, fields.Get(i), "text")
+		below, from := CheckStep(fsm.Cluster{FeatureLevel: fsm.LevelRules - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: fsm.LevelRules}, r)
+		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil || StepCommand(r, nil).GetStep().GetObservation() == nil {
+			t.Errorf("%s: %v below the level, %v from it on", fields.Get(i).Name(), below, from)
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/long"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// sighting is a record of a source about a job of testdata/observe/job.yaml.
+type sighting struct {
+	id, from, to string
+	mode         statev1.Observation_Mode
+	source       string
+	// request is empty if each delivery has a new id.
+	request string
+}
+
+// jobActions has the first action by name between two states of a job.
+var jobActions = map[string]string{
+	"created active": "fetch", "created cancelled": "cancel", "active completed": "complete", "active created": "expire", "active cancelled": "cancel",
+}
+
+// jobBook has the histories of jobs. It sees each record once, and knows nothing of positions.
+type jobBook map[string]*bookedJob
+
+type bookedJob struct {
+	state string
+	steps []string
+	last  time.Time
+}
+
+func (j *bookedJob) add(action, to string, fine bool, now time.Time) {
+	j.steps, j.state, j.last = append(j.steps, fmt.Sprint(action, " ", to, " ", fine)), to, now
+}
+
+func (b jobBook) see(r sighting, now time.Time) {
+	j, known := b[r.id], r.to != "odd"
+	switch {
+	case r.mode == statev1.Observation_MODE_FORGET:
+		delete(b, r.id)
+		return
+	case j == nil && r.mode == statev1.Observation_MODE_SKIP_UNKNOWN, j != nil && r.mode == statev1.Observation_MODE_SNAPSHOT:
+		return
+	case j == nil:
+		j = &bookedJob{}
+		b[r.id] = j
+		first := cmp.Or(r.from, r.to)
+		j.add("__initialisation__", first, first == "created" || first != "odd" && r.mode != statev1.Observation_MODE_BEGINS, now)
+	case r.mode == statev1.Observation_MODE_RESYNC:
+		if j.state != r.to || r.to != "completed" && r.to != "cancelled" { // it cannot have left these
+			j.add("__resync__", r.to, known, now)
+		}
+	}
+	if r.from != "" && r.from != j.state {
+		j.add("__missed__", r.from, false, now)
+	}
+	if action, allowed := jobActions[j.state+" "+r.to]; j.state != r.to {
+		j.add(cmp.Or(action, "__unknown__"), r.to, allowed, now)
+	}
+}
+
+func (b jobBook) prune(now time.Time) {
+	for id, j := range b {
+		if (j.state == "completed" || j.state == "cancelled") && now.Sub(j.last) > time.Hour {
+			delete(b, id)
+		}
+	}
+}
+
+func drawSighting(t *rapid.T, ids []string, n int) sighting {
+	states := rapid.SampledFrom([]string{"created", "active", "completed", "cancelled", "odd"})
+	r := sighting{
+		id: rapid.SampledFrom(ids).Draw(t, "id"), to: states.Draw(t, "to"), mode: statev1.Observation_Mode(rapid.IntRange(1, 6).Draw(t, "mode")),
+		source: rapid.SampledFrom([]string{"p0", "p1"}).Draw(t, "source"), request: rapid.SampledFrom([]string{"", numbered("event-", n)}).Draw(t, "request"),
+	}
+	if r.mode <= statev1.Observation_MODE_ADOPT && rapid.Bool().Draw(t, "has from") {
+		r.from = states.Draw(t, "from")
+	}
+	return r
+}
+
+// However often a source is read again, from whatever place and however much later, the shard has the histories of a reader that
+// saw each record once. In between, instances are pruned and erased, identifiers forgotten, and the shard restored.
+func TestRecordsCountOnce(t *testing.T) {
+	long.Checks(t, 40)
+	install, ids := installFile(t, "job"), []string{"a", "b", "c"}
+	rapid.Check(t, func(rt *rapid.T) {
+		l, s := newShardLog(rapidTB{t, rt})
+		l.do(install)
+		book, sent := jobBook{}, 0
+		var source []sighting
+		deliver := func(from int) {
+			var cmds []*statev1.Command
+			for i, r := range source[from:] {
+				sent++
+				cmds = append(cmds, stepCommand(Key{"default", r.id}, "", r.to, &statev1.Step{RequestId: cmp.Or(r.request, requestID(l.now, sent)), Observation: &statev1.Observation{
+					Mode: r.mode, FromState: r.from, Spec: "job", SpecVersion: 1, Position: &typesv1.Position{Source: r.source, Major: uint64(from+i) / 3, Minor: uint64(from+i) % 3, Global: true},
+				}}))
+			}
+			for i, res := range l.entry(cmds...) {
+				if res.Err != nil {
+					rt.Fatalf("record %d: %v", from+i, res.Err)
+				}
+			}
+		}
+		read := func(rt *rapid.T) {
+			source = append(source, drawSighting(rt, ids, len(source)))
+			book.see(source[len(source)-1], l.now)
+			deliver(len(source) - 1)
+		}
+		rt.Repeat(map[string]func(*rapid.T){
+			"read": read, "read on": read, "read more": read,
+			"read again": func(rt *rapid.T) { deliver(rapid.IntRange(0, len(source)).Draw(rt, "from")) },
+			"wait": func(rt *rapid.T) {
+				l.now = l.now.Add(rapid.SampledFrom([]time.Duration{time.Minute, 2 * time.Hour, 500 * time.Hour}).Draw(rt, "time"))
+				due, _ := s.Due(l.now, 100)
+				for _, d := range due {
+					l.do(d.Command())
+				}
+				book.prune(l.now)
+			},
+			"erase": func(rt *rapid.T) {
+				id := rapid.SampledFrom(ids).Draw(rt, "id")
+				l.do(eraseCommand(l.index, id))
+				delete(book, id)
+			},
+			"restore": func(rt *rapid.T) {
+				next := NewShard()
+				if err := next.Restore(bytes.NewReader(dump(l, s))); err != nil || hash(l, next) != hash(l, s) {
+					rt.Fatalf("the snapshot gives another state: %v", err)
+				}
+				s, l.m = next, next
+				s.records.limit, s.marks.limit = 0, rapid.SampledFrom([]int{5, MaxSourceMarks}).Draw(rt, "marks")
+			},
+			"": func(rt *rapid.T) {
+				for _, id := range ids {
+					if got, want := jobHistory(s, id), cmp.Or(book[id], &bookedJob{}).steps; !slices.Equal(got, want) {
+						rt.Fatalf("%s has the history %q, want %q", id, got, want)
+					}
+				}
+			},
+		})
+	})
+}
+
+func jobHistory(s *Shard, id string) (steps []string) {
+	v, ok := s.Instance(Key{"default", id})
+	for seq := uint64(1); ok && seq <= v.Seq; seq++ {
+		st, _ := v.Step(seq)
+		steps = append(steps, fmt.Sprint(st.Action, " ", st.State, " ", st.Conformance == conformance.OK))
+	}
+	return steps
+}
+
+// rapidTB lets the helpers of a log fail a property, so that it is shrunk.
+type rapidTB struct {
+	testing.TB
+	rt *rapid.T
+}
+
+func (t rapidTB) Fatalf(format string, args ...any) { t.rt.Fatalf(format, args...) }
