@@ -302,9 +302,11 @@ func (s *Shard) storeSteps(rec *record, p *specState, steps []planned, req reque
 // storeNoStep applies an observation that adds nothing to a history.
 func (s *Shard) storeNoStep(key Key, rec *record, c *statev1.Step, req request, did effect) Result {
 	res := s.noStepAnswer(key, rec, did)
-	// A position recognises a repetition as well as the id, and rows that change often without changing their state would fill
-	// their windows. Steps that follow from this one need the id.
-	remember := req.id != "" && (c.GetObservation().GetPosition() == nil || did == effectForgotten || len(c.GetAfter()) > 0 || s.heldBy(key) != nil)
+	// Rows that change often without changing their state would fill their windows, and a position recognises a retry as well as
+	// a UUIDv7 does. But any other id may be that of an event, which its producer may write again at a later position. And steps
+	// that follow from this one need the id.
+	_, timed := requests.TimeOf(req.id)
+	remember := req.id != "" && (!timed || c.GetObservation().GetPosition() == nil || did == effectForgotten || len(c.GetAfter()) > 0 || s.heldBy(key) != nil)
 	if remember || did == effectForgotten {
 		s.change(key, rec, func(next *record) {
 			if did == effectForgotten {
