@@ -194,7 +194,7 @@ func showCoverage(r *reportJSON) string {
 func drawDifference(w io.Writer, p cli.Painter, d drawing, m checkedModelJSON) {
 	r := &reportWriter{w: w, p: p, d: d}
 	if p.Markdown {
-		cli.Printf(w, "\n### %s\n\n", m.File)
+		cli.Printf(w, "\n### %s\n\n", r.text(m.File))
 	} else {
 		cli.Printf(w, "\n%s\n", p.Paint(cli.Header, m.File))
 		r.d.indent = "  "

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"os"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/termtext"
 )
 
 func TestFold(t *testing.T) {
@@ -53,6 +57,29 @@ func TestWidthFollowsTheTerminal(t *testing.T) {
 		}
 		if got := a.Width(); got != c.want {
 			t.Errorf("COLUMNS=%q, terminal %v of %d: %d, want %d", c.columns, c.tty, c.real, got, c.want)
+		}
+	}
+}
+
+// Names of actions and files are text in Markdown, in sentences and headings.
+func TestNamesAreNoMarkup(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write := func(file, text string) {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	codeSpan := regexp.MustCompile("`` .*? ``|`[^`]*`")
+	write("plain.yaml", "name: flow\ntransitions: [[a, go, b]]")
+	for _, name := range []string{"<img src=x>", "[a](b)", "*a*", "_a_", "a`<b>", "&lt;"} {
+		write("[odd].yaml", "name: flow\ntransitions: [[a, '"+name+"', b]]")
+		out := newShell(nil).mustRun(t, 1, "diff", "[odd].yaml", "plain.yaml", "--format", "markdown")
+		if !strings.Contains(out, termtext.Markdown(name)) {
+			t.Errorf("%s is not named in %s", name, out)
+		}
+		rest := codeSpan.ReplaceAllString(regexp.MustCompile(`\\.`).ReplaceAllString(out, ""), "")
+		if strings.Contains(rest, name) || strings.Contains(rest, "[odd]") {
+			t.Errorf("%s is markup in %s", name, out)
 		}
 	}
 }

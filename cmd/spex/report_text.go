@@ -52,14 +52,17 @@ type reportWriter struct {
 // heading begins a part.
 func (r *reportWriter) heading(text string) {
 	if r.p.Markdown {
-		cli.Printf(r.w, "\n**%s**\n\n", text)
+		cli.Printf(r.w, "\n**%s**\n\n", r.text(text))
 		return
 	}
 	cli.Printf(r.w, "\n%s%s\n", r.d.indent, r.p.Paint(cli.Header, text))
 }
 
 // item writes one item of a list.
-func (r *reportWriter) item(text string) {
+func (r *reportWriter) item(text string) { r.formattedItem(r.text(text)) }
+
+// formattedItem is item for a text whose parts have passed through text or name.
+func (r *reportWriter) formattedItem(text string) {
 	if r.p.Markdown {
 		cli.Printf(r.w, "- %s\n", text)
 		return
@@ -67,7 +70,7 @@ func (r *reportWriter) item(text string) {
 	cli.Printf(r.w, "%s\n", cli.Painted(cli.Fold(text, r.d.indent+"  ", "  ", r.d.width)))
 }
 
-// paragraph writes a sentence that belongs to no list.
+// paragraph writes a sentence that belongs to no list. Its parts have passed through text or name.
 func (r *reportWriter) paragraph(s cli.Style, text string) {
 	if r.p.Markdown {
 		cli.Printf(r.w, "%s\n", text)
@@ -82,12 +85,24 @@ func (r *reportWriter) paragraph(s cli.Style, text string) {
 func (r *reportWriter) code(text string) {
 	text = strings.TrimRight(text, "\n")
 	if r.p.Markdown {
-		cli.Printf(r.w, "```\n%s\n```\n", cli.Painted(termtext.Lines(text)))
+		fence := "```"
+		for strings.Contains(text, fence) {
+			fence += "`"
+		}
+		cli.Printf(r.w, "%s\n%s\n%s\n", fence, cli.Painted(termtext.Lines(text)), fence)
 		return
 	}
 	for _, line := range strings.Split(text, "\n") {
 		cli.Printf(r.w, "%s  %s\n", r.d.indent, line)
 	}
+}
+
+// text formats a sentence, in which the names of files, actions and states must not become markup.
+func (r *reportWriter) text(text string) string {
+	if !r.p.Markdown {
+		return text
+	}
+	return termtext.Markdown(text)
 }
 
 // name formats the name of an action or a state, or a code.
@@ -117,7 +132,7 @@ func drawReport(w io.Writer, p cli.Painter, d drawing, doc *reportJSON, o explai
 	}
 	verdict += " (" + doc.Equivalence + ")"
 	if p.Markdown {
-		cli.Printf(w, "### %s\n\n", verdict)
+		cli.Printf(w, "### %s\n\n", r.text(verdict))
 	} else {
 		r.paragraph(s, verdict)
 	}
@@ -127,7 +142,7 @@ func drawReport(w io.Writer, p cli.Painter, d drawing, doc *reportJSON, o explai
 // drawReasons writes everything except the verdict.
 func drawReasons(r *reportWriter, doc *reportJSON, o explain.Options) {
 	if doc.Grade != nil && !(doc.Holds != nil && *doc.Holds && *doc.Grade == string(explain.Equivalent)) {
-		r.paragraph(cli.Plain, r.name(*doc.Grade)+": "+doc.Summary)
+		r.paragraph(cli.Plain, r.name(*doc.Grade)+": "+r.text(doc.Summary))
 	}
 	r.run("The run, which only "+o.Right+" has", doc.Extra)
 	if doc.Missing != nil {
@@ -173,7 +188,7 @@ func (r *reportWriter) run(title string, t *traceJSON) {
 		}
 		cli.Printf(&run, " --[%s]-> %s", r.name(s.Action), r.name(s.State))
 	}
-	r.item(run.String())
+	r.formattedItem(run.String())
 }
 
 // coverage lists the transitions of the left system that the right one has not shown.
@@ -187,7 +202,7 @@ func (r *reportWriter) coverage(c *coverageJSON, o explain.Options) {
 			r.item(fmt.Sprintf("... and %d more (all of them with --format json)", len(c.Missing)-i))
 			break
 		}
-		r.item(fmt.Sprintf("%s --[%s]-> %s", r.name(t.From), r.name(t.Action), r.name(t.To)))
+		r.formattedItem(fmt.Sprintf("%s --[%s]-> %s", r.name(t.From), r.name(t.Action), r.name(t.To)))
 	}
 }
 

@@ -144,7 +144,7 @@ func (t *Table) Note(text string) {
 
 // markdown writes the table in Markdown, and its notes as a list below it.
 func (t *Table) markdown(w io.Writer) {
-	escape := func(s string) string { return strings.NewReplacer("|", "\\|", "\n", " ").Replace(s) }
+	escape := func(s string) string { return termtext.Markdown(strings.ReplaceAll(s, "\n", " ")) }
 	line := func(cells []string) { fmt.Fprintf(w, "| %s |\n", strings.Join(cells, " | ")) }
 	line(t.header)
 	rule := make([]string, len(t.header))
@@ -167,7 +167,7 @@ func (t *Table) markdown(w io.Writer) {
 	}
 	for i, row := range t.rows {
 		for _, n := range t.notes[i] {
-			fmt.Fprintf(w, "- %s: %s\n", row[0].Text, n)
+			fmt.Fprintf(w, "- %s: %s\n", escape(row[0].Text), escape(n))
 		}
 	}
 }
