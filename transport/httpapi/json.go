@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -146,7 +148,11 @@ func (q strictQuery) Parse(msg proto.Message, values url.Values, filter *utiliti
 			return err
 		}
 	}
-	return q.DefaultQueryParser.Parse(msg, values, filter)
+	err := q.DefaultQueryParser.Parse(msg, values, filter)
+	if _, is := errors.AsType[*time.ParseError](err); is {
+		return fmt.Errorf("%w: %s; in a query, + is %%2B", err, examples["Timestamp"])
+	}
+	return err
 }
 
 // checkEnum refuses an unknown name in a parameter of an enum type, and lists the valid names. It
