@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -95,12 +98,27 @@ func parseSpecs(a *cli.App, files []string) ([]*spec.Specification, error) {
 	return specs, errors.Join(errs...)
 }
 
+// fromAnyState finds the transitions from "*" in a file. A specification has only the transitions that they stand for.
+var fromAnyState = regexp.MustCompile(`(?m)^[^#\n]*(from"?:|- \[)\s*["']\*["']`)
+
+// noteAnyState tells which states "*" leaves out, since people read it as all of them.
+func noteAnyState(a *cli.App, file string, data []byte, s *spec.Specification) {
+	final := s.Terminal()
+	if len(final) > 0 && fromAnyState.Match(data) && !slices.ContainsFunc(s.Transitions, func(t spec.Transition) bool { return t.From == "*" }) {
+		a.Notef(`%s: "*" in from leaves out the final states (%s): list a state in from if the step may follow it too`, file, strings.Join(final[:min(len(final), 10)], ", "))
+	}
+}
+
 func parseSpec(a *cli.App, file string) (*spec.Specification, error) {
 	name, data, err := readSpecDocument(a, file)
 	if err != nil {
 		return nil, err
 	}
-	return decodeSpec(name, data)
+	s, err := decodeSpec(name, data)
+	if err == nil {
+		noteAnyState(a, name, data, s)
+	}
+	return s, err
 }
 
 // readSpecDocument reads a file, or standard input for "-", and returns its name for messages.
