@@ -45,3 +45,26 @@ func TestLogFromStandardInput(t *testing.T) {
 		}
 	}
 }
+
+// The flags for exports of databases reach the reader, and the output accounts for each line.
+func TestLogInfoOfAnExport(t *testing.T) {
+	sh := newShell(nil)
+	sh.stdin = "n\tshop\tno\twas\tis\tremark\n2\ta\t1\tnew\tpaid\t\"x\n1\ta\t1\t\\N\tnew\ty\\\nz\"\n3\ta\t\\N\t\tping\t\n4\ta\n5\tb\t1\t\tnew\t\tmore\n"
+	args := []string{"log", "info", "-", "--case", "shop", "--case", "no", "--state", "is", "--from-state", "was", "--sequence", "n",
+		"--where", "no!=", "--quotes", "none", "--escapes", "--skip-bad-lines"}
+	out := strings.Join(strings.Fields(sh.mustRun(t, cli.ExitOK, args...)), " ")
+	for _, want := range []string{"read 7 lines: 2 used, 1 of the header, 1 continuing a field, 1 left out by --where, 1 of totals or remarks, 1 unreadable",
+		"case from shop+no", "old state from was", "order from n", "100.0% new > paid"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("no %q in %s", want, out)
+		}
+	}
+	var info logInfoJSON
+	err := json.Unmarshal([]byte(sh.mustRun(t, cli.ExitOK, append(args, "-o", "json")...)), &info)
+	if l := info.Lines; err != nil || l.Read != 7 || l.Used != 2 || len(l.Passed) != 5 || l.Passed[2] != (logPassedJSON{"where", 1, 5}) {
+		t.Errorf("%v: %+v", err, l)
+	}
+	for _, wrong := range [][]string{{"--quotes", "single"}, {"--where", "!=x"}, {"--format", "yaml"}} {
+		sh.mustRun(t, cli.ExitUsage, append([]string{"log", "info", "-"}, wrong...)...)
+	}
+}

@@ -40,6 +40,8 @@ func TestEndlessInput(t *testing.T) {
 		"events":           {endlessText(table, "1,a,2026-01-01\n"), "need more than"},
 		"activities":       {endlessText(table, "1,a#,2026-01-01\n"), "need more than"},
 		"metadata":         {endlessText(table, "#,a,2026-01-01\n"), "need more than"},
+		"JSON Lines":       {endlessText("", `{"case":#,"activity":"a","time":"2026-01-01"}`+"\n"), "need more than"},
+		"JSON array":       {endlessText("[", `{"case":1,"activity":"a","time":"2026-01-01"},`), "need more than"},
 		"traces":           {endlessText("<log>", "<trace><event><string key='concept:name' value='a#'/></event></trace>"), "need more than"},
 		"empty traces":     {endlessText("<log>", "<trace/>"), "need more than"},
 		"events, no trace": {endlessText("<log>", "<event><string key='case:concept:name' value='#'/><string key='concept:name' value='a'/></event>"), "need more than"},

@@ -150,7 +150,7 @@ func (s *tableSource) checkCases() error {
 			say("%s: %q names several cases (line %d), and was read as a case of its own: write a row for each case of an event", name, d.joined[at].text, d.joined[at].line)
 		}
 	}
-	s.noteSingleEvents()
+	s.noteOtherCases()
 	return nil
 }
 
@@ -163,34 +163,34 @@ func (s *tableSource) joinsCases(e example) bool {
 	})
 }
 
-// findOtherCases finds the unread columns that could have the case. It tells about them if the column that was guessed
-// usually identifies a call, of which a case has several.
+// findOtherCases finds the unread columns that could have the case.
 func (s *tableSource) findOtherCases(rows [][]string) {
 	for _, at := range s.unread() {
 		if soundsLikeIdentifier(s.header[at]) && repeats(rows, at) {
 			s.otherCases = append(s.otherCases, s.header[at])
 		}
 	}
-	name := plain(s.cols.Case)
-	if s.log.opts.Columns.Case == "" && len(s.otherCases) > 0 && (strings.HasSuffix(name, "requestid") || strings.HasSuffix(name, "traceid")) {
-		s.log.notes.say("%q may identify a call, not a case; the case may be %s: --case names it", s.cols.Case, quoted(s.otherCases))
-	}
 }
 
-// noteSingleEvents tells if nearly every row is a case of its own.
-func (s *tableSource) noteSingleEvents() {
+// noteOtherCases tells if nearly every row is a case of its own, or if the column that was guessed usually identifies a call, of
+// which a case has several.
+func (s *tableSource) noteOtherCases() {
 	single := 0
 	for _, c := range s.cases {
 		if c.events == 1 {
 			single++
 		}
 	}
-	if single < 3 || single*10 < len(s.cases)*9 || len(s.whereAt) > 0 {
-		return
-	}
-	hint := "--case names another one"
+	hint := "--case names another column"
 	if len(s.otherCases) > 0 {
-		hint = fmt.Sprintf("that may be %s: --case names it", quoted(s.otherCases))
+		hint = fmt.Sprintf("the case may be %s, which --case names", quoted(s.otherCases))
 	}
-	s.log.notes.say("%d of %d cases have a single event, so %q may not be the column of the case; %s", single, len(s.cases), s.log.Columns().Case, hint)
+	name := plain(s.cols.Case)
+	isCall := strings.HasSuffix(name, "requestid") || strings.HasSuffix(name, "traceid")
+	switch {
+	case single >= 3 && single*10 >= len(s.cases)*9 && len(s.whereAt) == 0:
+		s.log.notes.say("%d of %d cases have a single event, so %q may not identify the case; %s", single, len(s.cases), s.log.Columns().Case, hint)
+	case isCall && s.log.opts.Columns.Case == "" && len(s.otherCases) > 0:
+		s.log.notes.say("%q may identify a call; %s", s.cols.Case, hint)
+	}
 }

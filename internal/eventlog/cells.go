@@ -149,9 +149,6 @@ func (s *tableSource) activity(row []string) string {
 // timestamp returns the timestamp of a record.
 func (s *tableSource) timestamp(row []string) string {
 	text := cleanTime(raw(row, s.timeAt))
-	if (s.times.isBook || s.json != nil) && strings.Contains(text, "E+") {
-		text, _ = plainNumber(text) // a time may lose its last digits
-	}
 	if s.clockAt < 0 {
 		return text
 	}

@@ -1,7 +1,9 @@
 package eventlog
 
 import (
+	"cmp"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,7 +91,7 @@ func (c *Counts) open() int {
 // Counts returns what became of the lines of the log so far.
 func (l *Log) Counts() Counts {
 	c := l.counts
-	c.Passed = slices.Clone(c.Passed)
+	c.Passed = slices.SortedStableFunc(slices.Values(c.Passed), func(a, b Passed) int { return cmp.Compare(cmp.Or(a.Line, math.MaxInt), cmp.Or(b.Line, math.MaxInt)) })
 	return c
 }
 

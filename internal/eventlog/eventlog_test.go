@@ -18,7 +18,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// read opens a log in memory and renders its cases: "id: activity>state@line ...",
+// read opens a log in memory and renders its cases: "id: from:activity>state@line ...",
 // with "(state@line day)" for how a case began, and "id[meta]".
 func read(text, name string, opts Options) (string, error) {
 	l, err := New(strings.NewReader(text), name, opts)
@@ -33,7 +33,7 @@ func read(text, name string, opts Options) (string, error) {
 	return out, l.Close()
 }
 
-// render reads the cases of a log as read describes.
+// render reads the cases of a log as read describes. It is an error if the lines do not add up.
 func render(l *Log) (string, error) {
 	var b strings.Builder
 	for c, err := range l.Cases() {
@@ -52,13 +52,20 @@ func render(l *Log) (string, error) {
 			if e.Case != c.ID || e.Time.Location() != time.UTC {
 				return "", fmt.Errorf("event %+v of case %q", e, c.ID)
 			}
-			fmt.Fprintf(&b, " %s", e.Activity)
+			b.WriteString(" ")
+			if e.From != "" {
+				fmt.Fprintf(&b, "%s:", e.From)
+			}
+			b.WriteString(e.Activity)
 			if e.State != e.Activity {
 				fmt.Fprintf(&b, ">%s", e.State)
 			}
 			fmt.Fprintf(&b, "@%d", e.Line)
 		}
 		b.WriteString("\n")
+	}
+	if counts := l.Counts(); counts.open() != 0 {
+		return "", fmt.Errorf("the lines do not add up: %s", counts)
 	}
 	return b.String(), nil
 }

@@ -17,10 +17,16 @@ func checkLog(t *testing.T, data []byte, name string, opts Options) {
 		return
 	}
 	defer l.Close()
-	seen := make(map[string]bool)
+	seen, failed := make(map[string]bool), false
+	defer func() {
+		if counts := l.Counts(); !failed && counts.open() != 0 {
+			t.Errorf("the lines do not add up: %s", counts)
+		}
+	}()
 	for c, err := range l.Cases() {
 		if err != nil {
 			checkError(t, err)
+			failed = true
 			continue
 		}
 		if seen[c.ID] {
@@ -40,7 +46,7 @@ func checkLog(t *testing.T, data []byte, name string, opts Options) {
 			if err := errors.Join(spec.CheckAction("activity", e.Activity), spec.CheckState("state", e.State)); err != nil {
 				t.Fatal(err)
 			}
-			if i > 0 && opts.Format != XES && !e.Time.IsZero() && e.Time.Before(c.Events[i-1].Time) {
+			if i > 0 && opts.Format != XES && opts.Columns.Sequence == "" && !e.Time.IsZero() && e.Time.Before(c.Events[i-1].Time) {
 				t.Fatalf("events out of order in case %q", c.ID)
 			}
 			if y := e.Time.Year(); y < 1 || y > 9999 || e.Line < 1 {
@@ -71,9 +77,27 @@ func FuzzCSV(f *testing.F) {
 	f.Add([]byte("\xff\xfec"))
 	f.Add([]byte("\x1f\x8b\x08"))
 	f.Add([]byte(" \nc,a,t\n1,A"))
+	f.Add([]byte("c\ta\tt\tn\n1\tA\t2024-01-01\t\"x\n1\tB\t2024-01-01\ty\\\nz\"\n-\t-\t-\t\n(3 rows)\n"))
+	f.Add([]byte("id,order_id,from_status,to_status,date,at\n2,1,a,b,2024-01-01,2024-01-01 09:00\n1,[1],,a,2024-01-01,0001-01-01\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
+		checkLog(t, data, "log.csv", Options{Format: CSV})
+		checkLog(t, data, "log.csv", Options{Format: CSV, Columns: Columns{Case: "c", Activity: "a", Sequence: "c"}, MoreCase: []string{"a"}, Escapes: true, SkipBadLines: true})
 		checkLog(t, data, "log.csv", Options{Format: CSV, Columns: short})
 		checkLog(t, data, "log.csv", Options{Format: CSV, Columns: Columns{Case: "c", Activity: "a", Timestamp: "t", State: "c"}, Meta: []Meta{{Column: "a"}}, SkipCases: 1, MaxCases: 1})
+	})
+}
+
+func FuzzJSON(f *testing.F) {
+	f.Add([]byte(`{"c":1,"a":"A","t":"2024-01-01"}` + "\n" + `{"c":"1","a":"B","t":1318333540.5,"n":{"id":2}}` + "\n"))
+	f.Add([]byte(`[{"c":[1,2],"a":null,"c":3}, {"order":{"id":1.0E7},"event":"A","seq":1}]`))
+	f.Add([]byte("starting\n{\"c\":1,\"a\":\"\\u0041\"}\n{\"c\":"))
+	f.Add([]byte("{\n \"events\": [{}]\n}\n{}"))
+	f.Add([]byte(`[[],{"":{"":1}}`))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		checkLog(t, data, "log.json", Options{Format: JSON})
+		checkLog(t, data, "log.json", Options{Format: JSON, Columns: short})
+		checkLog(t, data, "log.json", Options{Format: JSON, Columns: Columns{Case: "c", Activity: "a"}, MoreCase: []string{"a"}, SkipBadLines: true,
+			Where: []Match{{Column: "a", Value: "B", Not: true}}, MaxCases: 1})
 	})
 }
 

@@ -13,8 +13,8 @@ import (
 const (
 	// The first records show the columns: so many, unless they have so many bytes before.
 	jsonSampleRecords, jsonSampleBytes = 1000, 4 << 20
-	// maxJSONColumns bounds the columns that the first records give, and maxJSONPath the length of their names. The options
-	// may name others.
+	// maxJSONColumns bounds the columns that the first records give; the options may name others. maxJSONPath bounds the
+	// length of a name.
 	maxJSONColumns, maxJSONPath = 1000, 1000
 	// maxJSONGap bounds the bytes from one record to the end of the next.
 	maxJSONGap = maxIdle + maxToken
@@ -73,7 +73,10 @@ func newJSONSource(l *Log, in io.Reader) (*tableSource, error) {
 		}
 		first, size = append(first, r), size+len(r.Value)
 		for path, value := range r.Value.Leaves() {
-			if _, known := t.columns[string(path)]; !known && len(s.header) < maxJSONColumns && len(path) <= maxJSONPath {
+			if len(path) > maxJSONPath {
+				continue
+			}
+			if _, known := t.columns[string(path)]; !known && len(s.header) < maxJSONColumns {
 				s.addColumn(string(path))
 			}
 			if len(first) == 1 && t.wrapped == "" && value.Kind() == jsonrecords.Array && strings.HasPrefix(strings.TrimSpace(string(value[1:])), "{") {
@@ -176,6 +179,9 @@ func (t *jsonTable) next() (record, error) {
 // cellsOf puts the values of a record into cells, which are empty.
 func (t *jsonTable) cellsOf(r jsonrecords.Record, cells []string) []string {
 	for path, value := range r.Value.Leaves() {
+		if len(path) > maxJSONPath {
+			continue
+		}
 		at, known := t.columns[string(path)]
 		if !known {
 			continue

@@ -3,6 +3,7 @@ package eventlog
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -34,6 +35,9 @@ func (q Quotes) isAuto() bool { return q == "" || q == QuotesAuto }
 // hintQuotes says how to get past a quote that cannot be read.
 const hintQuotes = `write a double quote within a quoted field as "", or use --quotes none if no field of the file is quoted, or --escapes if it has \"`
 
+// hintStray says how to get past quotes that may be text.
+const hintStray = "--quotes none reads quotes as text, if no field of the file is quoted; --quotes double reads what they enclose as one field"
+
 // hasStrayQuotes reports whether a line with tabs is a whole record only if its quotes are text. Databases write tabs
 // without quoting. A quoted field that goes on in the next line is not taken for that: two parts of a record cannot both
 // have all of its tabs.
@@ -52,7 +56,10 @@ func (c *csvReader) hasStrayQuotes(line []byte) bool {
 	if !stray || !c.endsInQuotes(line) {
 		return stray
 	}
-	ahead, _ := c.in.Peek(c.in.Size()) // an error comes again with the next read
+	ahead, _ := c.in.Peek(c.in.Buffered())
+	if !bytes.Contains(ahead, newline) {
+		ahead, _ = c.in.Peek(c.in.Size()) // an error comes again with the next read
+	}
 	next, _, _ := bytes.Cut(ahead, newline)
 	return len(ahead) == 0 || c.isWhole(next)
 }
@@ -83,6 +90,26 @@ func (c *csvReader) endsInQuotes(line []byte) bool {
 	}
 }
 
+// isShifted reports whether a record lacks as many fields as its quotes enclose delimiters, in front of a column that is needed.
+// Then two stray quotes may have moved that column, unless only the quotes put the time into its place.
+func (s *tableSource) isShifted(row []string) bool {
+	t, isCSV := s.table.(*csvTable)
+	if !isCSV || !s.log.opts.Quotes.isAuto() || s.log.opts.Escapes || len(row) >= len(s.header) {
+		return false
+	}
+	comma := string(t.comma)
+	if at := slices.IndexFunc(row, func(cell string) bool { return strings.Contains(cell, comma) }); at < 0 || at > s.lastNeeded() {
+		return false
+	}
+	split := strings.Split(strings.Join(row, comma), comma)
+	return len(split) == len(s.header) && (!s.hasTime(row) || s.hasTime(split))
+}
+
+func (s *tableSource) hasTime(row []string) bool {
+	_, can, _ := s.times.scan(s.timestamp(row))
+	return can != 0
+}
+
 // checkSpan examines a record of several lines. If those look like events, two stray quotes have made them one field.
 func (s *tableSource) checkSpan(r record) error {
 	t, isCSV := s.table.(*csvTable)
@@ -100,13 +127,12 @@ func (s *tableSource) checkSpan(r record) error {
 			continue
 		}
 		_, known := s.names.at[s.activity(row)]
-		if _, can, _ := s.times.scan(s.timestamp(row)); can != 0 || s.timeAt < 0 && (known || len(row) == len(s.header) && s.key(row) == s.key(r.cells)) {
+		if s.hasTime(row) || s.timeAt < 0 && (known || len(row) == len(s.header) && s.key(row) == s.key(r.cells)) {
 			events++
 		}
 	}
 	if events > 1 {
-		return s.log.fail(r.line, nil, fmt.Sprintf("a double quote is closed only in line %d, and the lines up to there look like events", r.line+r.more),
-			"--quotes none reads them as events, if no field of the file is quoted; --quotes double reads them as the text of one field")
+		return s.log.fail(r.line, nil, fmt.Sprintf("a double quote is closed only in line %d, and the lines up to there look like events", r.line+r.more), hintStray)
 	}
 	if whole > 1 {
 		const hint = " lines with as many fields as the header: if these are events, --quotes none reads them"

@@ -113,6 +113,8 @@ func (s *tableSource) irregular(row []string, line int, id, activity string) (Re
 	_, isCSV := s.table.(*csvTable) // a sheet has no empty cells at the end of a row
 	untimed := s.timestamp(row) == ""
 	switch {
+	case s.isShifted(row):
+		return "", s.log.fail(line, nil, "the record has the fields of the header only if its double quotes are text", hintStray)
 	case isBlank(row):
 		s.log.notes.count("1 empty row was passed over", "%d empty rows were passed over", line)
 		return Empty, nil

@@ -149,8 +149,11 @@ func (s *sheetScan) cell(scan *xmlScanner) error {
 	}
 	kind := scan.attr("t")
 	s.column, s.isText, s.isNumber, s.style = column, string(kind) == "s", len(kind) == 0 || string(kind) == "n", 0
-	if style := scan.attr("s"); s.isNumber && style != nil {
-		s.style, _ = strconv.Atoi(string(style)) // what is no number is no style
+	if style := scan.attr("s"); style != nil {
+		var err error
+		if s.style, err = strconv.Atoi(string(style)); err != nil {
+			return fmt.Errorf("a cell has the style %q", style)
+		}
 	}
 	return nil
 }

@@ -89,6 +89,8 @@ type sampleRow struct {
 func emptyTableSource(l *Log, t table) *tableSource {
 	s := &tableSource{log: l, table: t, cols: defaultColumns(l.opts.Columns), names: newNameTable(l), byCase: make(map[string]int)}
 	s.times = timeColumn{format: l.opts.TimeFormat, zone: l.opts.TimeZone}
+	_, isCSV := t.(*csvTable)
+	s.times.isTyped = !isCSV
 	if sheet, ok := t.(*sheetTable); ok {
 		s.times.isBook, s.times.since1904 = true, sheet.since1904
 	}

@@ -18,6 +18,8 @@ type timeColumn struct {
 	// isBook means that the column is in a workbook. There, the number of a day is a date, however the sheet shows it.
 	// since1904 means that these numbers count from 1904, as in workbooks of an old Mac.
 	isBook, since1904 bool
+	// isTyped means that the format has numbers, not only texts. An exponent is then no sign that a spreadsheet has shortened one.
+	isTyped bool
 
 	can forms
 	// left has the first text that ruled out each form, by the number of its bit.
@@ -48,6 +50,7 @@ func (c *timeColumn) read(text string, line int) (moment, error) {
 	if strings.TrimSpace(text) == "" || text == "0" && c.format == nil {
 		return moment{}, nil
 	}
+	text = c.written(text)
 	var m moment
 	var can forms
 	var trouble string
@@ -98,9 +101,17 @@ func (c *timeColumn) read(text string, line int) (moment, error) {
 	return m, nil
 }
 
+// written returns a number with all of its digits, also if the last ones are not known. Other texts stay as they are.
+func (c *timeColumn) written(text string) string {
+	if c.isTyped && strings.Contains(text, "E+") {
+		text, _ = plainNumber(text)
+	}
+	return text
+}
+
 // scan reads a text by itself, as the format says or in any usual form. It changes nothing.
 func (c *timeColumn) scan(text string) (m moment, can forms, trouble string) {
-	if c.format != nil {
+	if text = c.written(text); c.format != nil {
 		if m, can, err := c.format.read(text, c.zone); err == nil && m.date&kindMask != kindNumber {
 			return m, can, ""
 		}

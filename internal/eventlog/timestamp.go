@@ -39,10 +39,10 @@ func (p *timeParser) parse(text string) (time.Time, error) {
 	return inRange(m.at(can&-can, p.zone), text)
 }
 
-// inRange refuses times that cannot be recorded with a step.
+// inRange returns a time, and an error if it cannot be recorded with a step.
 func inRange(t time.Time, text string) (time.Time, error) {
 	if y := t.Year(); y < 1 || y > 9999 {
-		return time.Time{}, fmt.Errorf("%q is outside the years 1 to 9999", text)
+		return t, fmt.Errorf("%q is outside the years 1 to 9999", text)
 	}
 	return t, nil
 }

@@ -244,7 +244,7 @@ func (x *xesEvents) setTime(e *xesEvent) error {
 		return nil
 	}
 	t, err := x.clock.parse(string(value))
-	if err != nil && cleanTime(string(value)) == "" || err == nil && isEndOfTime(t.Unix()) {
+	if err != nil && cleanTime(string(value)) == "" || (err == nil || !t.IsZero()) && isEndOfTime(t.Unix()) {
 		x.untimed.add(int(e.line))
 		return nil
 	}
