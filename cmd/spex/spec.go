@@ -99,7 +99,7 @@ func parseSpecs(a *cli.App, files []string) ([]*spec.Specification, error) {
 }
 
 // fromAnyState finds the transitions from "*" in a file. A specification has only the transitions that they stand for.
-var fromAnyState = regexp.MustCompile(`(?m)^[^#\n]*(from"?:|- \[)\s*["']\*["']`)
+var fromAnyState = regexp.MustCompile(`(?m)^[^#\n]*(from"?:|\[)\s*["']\*["']`)
 
 // noteAnyState tells which states "*" leaves out, since people read it as all of them.
 func noteAnyState(a *cli.App, file string, data []byte, s *spec.Specification) {

@@ -19,6 +19,7 @@ func TestKeysOfSeveralColumns(t *testing.T) {
 		{"two", "shop,no,event\na,1,order\nb,1,order\na,1,pay\n", key("shop", "no"), "a+1: order pay\nb+1: order\n", ""},
 		{"three", "year,no,item,event\n26,1,10,order\n26,1,20,order\n", key("year", "no", "item"), "26+1+10: order\n26+1+20: order\n", ""},
 		{"the separator within", "x,y,event\na+b,c,order\na,b+c,pay\na\\,+c,ship\n", key("x", "y"), "a\\+b+c: order\na+b\\+c: pay\na\\\\+\\+c: ship\n", `"x+y"`},
+		{"an empty name", "no,event\n1,order\n", key("no", ""), "1: order\n", ""},
 		{"a part is empty", "shop,no,event\na,1,order\na,,pay\n", key("shop", "no"), refused, "export:3: no is empty"},
 		{"a part is rounded", "shop,no,event\na,4.5E+11,order\n", key("shop", "no"), refused, `no: "4.5E+11" may stand for several cases`},
 		{"a column is missing", "shop,no,event\na,1,order\n", key("shop", "id"), refused, `no column "id" for the case`},

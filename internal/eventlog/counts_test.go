@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -140,5 +141,32 @@ func TestProgress(t *testing.T) {
 		if err := l.Close(); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// BenchmarkRead reads 100,000 events as `spex log info` does.
+func BenchmarkRead(b *testing.B) {
+	const events = 100_000
+	for _, form := range []struct{ name, header, row string }{
+		{"CSV", "id,order_id,event,created_at\n", "%d,order-%d,step %d,%s\n"},
+		{"JSON", "", `{"id":%d,"order":{"id":"order-%d"},"event":"step %d","created_at":%q}` + "\n"},
+	} {
+		text := []byte(form.header)
+		for i := range events {
+			text = fmt.Appendf(text, form.row, i, i/5, i%5, time.Unix(1772442300+int64(i), 0).UTC().Format(time.RFC3339))
+		}
+		b.Run(form.name, func(b *testing.B) {
+			b.SetBytes(int64(len(text)))
+			b.ReportAllocs()
+			for b.Loop() {
+				l, err := New(bytes.NewReader(text), "l", Options{})
+				if err != nil {
+					b.Fatal(err)
+				}
+				if s, err := Summarize(l.Cases()); err != nil || s.Events != events {
+					b.Fatal(s, err)
+				}
+			}
+		})
 	}
 }

@@ -239,20 +239,28 @@ func (g *guesser) guessCase() {
 	g.take("case", &g.cols.Case, at)
 }
 
-// guessActivity finds the column of the activity. A table that has none may have states alone.
+// guessActivity finds the column of the activity. A table without one may have states alone: those of a column that the user
+// named, or of one with the old state beside it.
 func (g *guesser) guessActivity() {
-	last := len(usual.activities) - 1 // the names of states
-	at, candidates := g.guess(usual.activities[:last], g.taken)
-	if at < 0 && len(candidates) == 0 && g.cols.State == "" {
-		g.take("state", &g.cols.State, only(g.header, func(name string) bool { return soundsLikeState(name) && g.oldStateOf(name) >= 0 }))
+	groups := usual.activities
+	if g.cols.State != "" && (g.given.FromState != "" || g.oldStateOf(g.cols.State) >= 0) {
+		groups = groups[:len(groups)-1] // a third column of states has no activities
 	}
-	// Beside a state that the user named, a column with the name of a state has the activity.
-	if at < 0 && len(candidates) == 0 && (g.cols.State == "" || g.given.State != "" && g.oldStateOf(g.cols.State) < 0) {
-		at, candidates = g.guess(usual.activities[last:], g.taken)
+	at, candidates := g.guess(groups, g.taken)
+	none := at < 0 && len(candidates) == 0
+	if g.cols.State == "" {
+		// A pair does not take the place of a column that has a usual name of the activity.
+		pairs := slices.DeleteFunc(namesOfStates(g.header), func(name string) bool {
+			return !none && name != raw(g.header, at) && !slices.Contains(candidates, name) || g.oldStateOf(name) < 0
+		})
+		if len(pairs) == 1 && !slices.ContainsFunc(candidates, func(name string) bool { return !soundsLikeState(name) }) {
+			g.take("state", &g.cols.State, column(g.header, pairs[0]))
+			at, none = -1, true
+		}
 	}
-	if at < 0 && len(candidates) == 0 && g.cols.State != "" {
+	if none && g.cols.State != "" {
 		g.cols.Activity = g.cols.State
-		g.found = append(g.found, "no activities beside the states")
+		g.found = append(g.found, "no activities")
 	}
 	g.maybe["activity"] = candidates
 	g.take("activity", &g.cols.Activity, at)

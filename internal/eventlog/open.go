@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/text/encoding/htmlindex"
@@ -40,6 +41,7 @@ func New(r io.Reader, name string, opts Options) (*Log, error) {
 	if opts.SkipCases < 0 || opts.MaxCases < 0 {
 		return nil, fmt.Errorf("event log: the numbers of cases to skip and to read cannot be negative")
 	}
+	opts.MoreCase = slices.DeleteFunc(slices.Clone(opts.MoreCase), func(name string) bool { return name == "" })
 	l := &Log{name: name, opts: opts, budget: newBudget(r)}
 	l.notation.times = timeColumn{format: opts.TimeFormat, zone: opts.TimeZone}
 	l.takePeriod()

@@ -8,19 +8,30 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// statePairs are the words that tell the column of the old state from that of the new one. The new one may have none.
-var statePairs = [][2]string{
-	{"from", "to"}, {"old", "new"}, {"before", "after"}, {"source", "target"}, {"src", "dst"}, {"alter", "neuer"}, {"alt", "neu"},
-	{"previous", "new"}, {"previous", "next"}, {"previous", "current"}, {"prev", "new"}, {"prev", "next"}, {"prior", "new"},
-	{"from", ""}, {"old", ""}, {"before", ""}, {"previous", ""}, {"prev", ""}, {"prior", ""},
-}
+// markedPairs are the words that tell the column of the old state from that of the new one. With barePairs, the new one has none.
+var (
+	markedPairs = [][2]string{
+		{"from", "to"}, {"old", "new"}, {"before", "after"}, {"source", "target"}, {"src", "dst"}, {"alter", "neuer"}, {"alt", "neu"},
+		{"previous", "new"}, {"previous", "next"}, {"previous", "current"}, {"prev", "new"}, {"prev", "next"}, {"prior", "new"},
+	}
+	barePairs = [][2]string{{"from"}, {"old"}, {"before"}, {"previous"}, {"prev"}, {"prior"}}
+)
 
-// isStatePair reports whether two names are those of an old and a new state, such as from_status and to_status.
-func isStatePair(from, to string) bool {
+// maxStateColumns bounds the columns for which a partner is looked for.
+const maxStateColumns = 32
+
+// isPair reports whether two names differ by the words of one of the pairs, as from_status and to_status do.
+func isPair(pairs [][2]string, from, to string) bool {
 	from, to = plain(from), plain(to)
-	return slices.ContainsFunc(statePairs, func(pair [2]string) bool {
+	return slices.ContainsFunc(pairs, func(pair [2]string) bool {
 		return strings.Contains(from, pair[0]) && strings.Contains(to, pair[1]) && strings.Replace(from, pair[0], "", 1) == strings.Replace(to, pair[1], "", 1)
 	})
+}
+
+// namesOfStates returns those of the names that sound like states.
+func namesOfStates(names []string) []string {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !soundsLikeState(name) })
+	return names[:min(len(names), maxStateColumns)]
 }
 
 // soundsLikeState reports whether a name has a word for a state.
@@ -39,14 +50,22 @@ func only(header []string, fits func(name string) bool) int {
 	return at
 }
 
-// oldStateOf returns the position of the column that has the old state to the new one in another, or -1.
-func (s *tableSource) oldStateOf(to string) int {
-	return only(s.header, func(from string) bool { return isStatePair(from, to) })
+// newStateOf returns the position of the column that has the new state to the old one in another, or -1. Beside from_status,
+// to_status wins over status.
+func (s *tableSource) newStateOf(from string) int {
+	if at := only(s.header, func(to string) bool { return isPair(markedPairs, from, to) }); at >= 0 {
+		return at
+	}
+	return only(s.header, func(to string) bool { return isPair(barePairs, from, to) })
 }
 
-// newStateOf is the reverse of oldStateOf.
-func (s *tableSource) newStateOf(from string) int {
-	return only(s.header, func(to string) bool { return isStatePair(from, to) })
+// oldStateOf is the reverse of newStateOf.
+func (s *tableSource) oldStateOf(to string) int {
+	at := only(s.header, func(from string) bool { return isPair(markedPairs, from, to) || isPair(barePairs, from, to) })
+	if at < 0 || s.newStateOf(s.header[at]) != column(s.header, to) {
+		return -1
+	}
+	return at
 }
 
 // StatesAlone reports whether the log has no activities beside its states. Event.Activity is the state then.
@@ -58,7 +77,7 @@ func (l *Log) StateColumns() []string {
 	if !ok {
 		return nil
 	}
-	return slices.DeleteFunc(l.OtherColumns(), func(name string) bool { return !soundsLikeState(name) || s.newStateOf(name) >= 0 })
+	return slices.DeleteFunc(namesOfStates(l.OtherColumns()), func(name string) bool { return s.newStateOf(name) >= 0 })
 }
 
 // Sample returns the values that a column of a table has in its first rows, one for each row; a missing one is empty. It is

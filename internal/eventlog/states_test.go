@@ -26,6 +26,8 @@ func TestOldAndNewStates(t *testing.T) {
 		{"changes in JSON", `{"before":null,"after":{"order_id":1,"state":"new"}}` + "\n" + `{"before":{"state":"new"},"after":{"order_id":1,"state":"paid"}}`, Options{}, "1: new new:paid\n", ""},
 		{"beside an activity", steps, Options{}, "1: pay\n", ""},
 		{"beside an activity, named", steps, Options{Columns: Columns{State: "status_after"}}, "1: new:pay>paid\n", ""},
+		{"beside a plain status", "order_id,status,from_status,to_status\n1,open,new,paid\n", Options{}, "1: open\n", ""},
+		{"beside a plain status, named", "order_id,status,from_status,to_status\n1,open,new,paid\n", Options{Columns: Columns{State: "to_status"}}, "1: new:paid\n", ""},
 		{"a reserved name", alone("old_status", "new_status") + "2,__internal__,new\n", Options{}, refused, "export:5: cannot be a state"},
 		{"XES", xes(traceOf("1", named("concept:name pay", "a new", "b paid"))), Options{Columns: Columns{FromState: "a", State: "b"}}, "1: new:pay>paid\n", "no event has a time"},
 	})
