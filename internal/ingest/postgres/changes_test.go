@@ -155,6 +155,19 @@ func TestValuesAreExactAndTheSameInSnapshotAndStream(t *testing.T) {
 	}
 }
 
+func TestADatabaseWithoutAnEncoding(t *testing.T) {
+	f := newFixture(t, shared, "")
+	for _, sql := range []string{"drop database " + f.name + " with (force)", "create database " + f.name + " template template0 encoding 'SQL_ASCII'"} {
+		_, err := shared.Exec("postgres", sql)
+		must(t, err)
+	}
+	f.sql(plainTable + published + `insert into t values (1, E'a\377')`)
+	f.start()
+	f.settle()
+	f.sql(`update t set state = E'b\377'`)
+	f.wantHistories("map[1:~a\uFFFD b\uFFFD]")
+}
+
 func TestPositionsFollowCommitsAndAreTheSameWhenReadAgain(t *testing.T) {
 	f := newFixture(t, ownServer(t, "max_prepared_transactions=1"), plainTable+published)
 	first := f.start()

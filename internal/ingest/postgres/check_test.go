@@ -128,3 +128,14 @@ func TestATableThatLeavesThePublicationIsNoticed(t *testing.T) {
 	f.sql("drop table t;" + plainTable)
 	f.wantText(f.failure(r), "lacks public.t", "drop-slot")
 }
+
+func TestChangesFromATimeWithoutThePublicationAreNotPassedOver(t *testing.T) {
+	f := newFixture(t, shared, threeRows)
+	r := f.start()
+	f.settle()
+	r.stop()
+	for _, sql := range []string{"drop publication p", "update t set state = 'b'", published} {
+		f.sql(sql)
+	}
+	f.wantText(f.failure(f.start()), "a time without publication p", "drop-slot")
+}

@@ -39,7 +39,7 @@ func TestTheSlotMovesWhileItsTablesAreIdle(t *testing.T) {
 
 func TestWhileSpexIsDown(t *testing.T) {
 	f := newFixture(t, ownServer(t, "max_slot_wal_keep_size=32MB"), threeRows)
-	f.url += "&wal_sender_timeout=2s"
+	f.url += "&wal_sender_timeout=3s"
 	r := f.start()
 	f.settle()
 	sender := f.sql("select active_pid from pg_replication_slots")
@@ -47,10 +47,9 @@ func TestWhileSpexIsDown(t *testing.T) {
 	end := f.sql("update t set state = 'b' where id = 1; select pg_current_wal_insert_lsn()")
 	await(t, "the change", f.blocked)
 	// The connection outlasts the server's patience, and nothing is confirmed.
-	f.awaitSQL("reply_time > '" + f.sql("select now() + '2.5s'") + "' from pg_stat_replication where pid = " + sender)
+	f.awaitSQL("reply_time > '" + f.sql("select now() + '3.5s'") + "' from pg_stat_replication where pid = " + sender)
 	f.awaitSQL("confirmed_flush_lsn <= '" + end + "' from pg_replication_slots")
 	for !strings.Contains(f.logged(), "near max_slot_wal_keep_size") {
-		// Whole segments are too coarse here: the warning is for the last quarter.
 		f.sql("select pg_logical_emit_message(true, '', repeat('x', 2000000))")
 		lag := f.sql("select pg_current_wal_lsn() - confirmed_flush_lsn from pg_replication_slots")
 		await(t, "a lag of "+lag, func() bool {
@@ -61,9 +60,9 @@ func TestWhileSpexIsDown(t *testing.T) {
 	// A server waits for its readers before it shuts down.
 	must(t, f.server.Stop(syscall.SIGINT))
 	await(t, "the outage", func() bool { return r.now().Err != nil })
-	if !strings.Contains(fmt.Sprint(f.histories()), "1:~a 2") {
-		t.Errorf("histories %v", f.histories())
-	}
+	f.setRoom(-1)
+	must(t, f.server.Start())
+	await(t, "the change", func() bool { return strings.HasSuffix(f.histories()["1"], "b") })
 }
 
 func TestACrashOfTheServerLosesNothing(t *testing.T) {

@@ -68,8 +68,6 @@ func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, sp span) erro
 		return ofSink(ctx, s.sink.Flush(ctx))
 	case s.run.Err() != nil:
 		_ = s.sink.Flush(context.WithoutCancel(ctx)) // what is not stored is not confirmed
-	case codeOf(err) == codeUndefined:
-		return fatal{fmt.Errorf("slot %s has changes from a time without publication %s, and cannot pass them: run 'spex ingest drop-slot', and start again: %w", sp.slot, s.Publication, err)}
 	}
 	return fmt.Errorf("read slot %s: %w", sp.slot, err)
 }
@@ -96,12 +94,23 @@ func (f *follower) receive(ctx context.Context) error {
 				return err
 			}
 		case *pgproto3.ErrorResponse:
+			if m.Code == codeUndefined {
+				return f.unpublished()
+			}
 			return pgconn.ErrorResponseToPgError(m)
+		case *pgproto3.NoticeResponse:
+			if m.Routine == "LoadPublications" { // from version 18 on, the server skips such changes with a warning
+				return f.unpublished()
+			}
 		case *pgproto3.CopyDone, *pgproto3.CommandComplete:
 			return errors.New("the server shuts down")
 		}
 	}
 	return nil
+}
+
+func (f *follower) unpublished() error {
+	return fatal{fmt.Errorf("slot %s has changes from a time without publication %s: run 'spex ingest drop-slot', and start again", f.slot, f.Publication)}
 }
 
 func (f *follower) take(ctx context.Context, data []byte) error {
