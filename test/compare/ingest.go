@@ -72,10 +72,13 @@ func ingestJSONL(ctx context.Context, c *cluster, steps int) (figures, error) {
 		return figures{}, errors.Join(err, fmt.Errorf("not all %d steps were stored as ok: %s", steps, out))
 	}
 	after, err := c.used()
+	return ingestFigures(steps, took, after-before, cmd.ProcessState), err
+}
+
+// ingestFigures takes the processor time of the servers, and the ended process of 'spex ingest'.
+func ingestFigures(steps int, took, servers time.Duration, ingest *os.ProcessState) figures {
 	perStep := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(steps) }
-	return figures{
-		rate: float64(steps) / took.Seconds(), servers: perStep(after - before), client: perStep(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()),
-	}, err
+	return figures{rate: float64(steps) / took.Seconds(), servers: perStep(servers), client: perStep(ingest.UserTime() + ingest.SystemTime())}
 }
 
 // prepareIngest applies ingestSpec in a namespace, and returns the arguments that run a mapping there.

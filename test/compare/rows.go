@@ -55,6 +55,7 @@ func allRows() []row {
 		{name: "http-batch", title: "32 calls of 50 steps, HTTP", flags: batches + " --protocol http", needs: "--protocol"},
 		{name: "mode-batch", title: "the defaults of --mode batch", flags: "--mode batch"},
 		{name: "jsonl", title: "spex ingest, JSON Lines", needs: "spex ingest", plain: "mode-batch", ingest: ingestJSONL},
+		{name: "postgres", title: "spex ingest, PostgreSQL", needs: "spex ingest", plain: "mode-batch", ingest: ingestPostgres},
 	}
 }
 

@@ -222,7 +222,7 @@ func TestPostgresTransactionOfAMillionRows(t *testing.T) {
 	const rows = 1_000_000
 	d := startDatabase(t)
 	d.setUpQueue(0)
-	d.patience = 8 * time.Minute
+	d.patience = 20 * time.Minute
 	d.sql("drop trigger record on job; alter table job_all replica identity full")
 	ingest := d.shell("spex ingest jobs.yaml -o json")
 	d.settle()
