@@ -106,7 +106,9 @@ func TestPostgresQueue(t *testing.T) {
 		workers = work()
 	}
 	workers.end(syscall.SIGKILL)
-	d.await("the workers' connections to end", func() bool { return len(d.sql("select 1 from pg_stat_activity where application_name = 'pgbench'")) == 0 })
+	d.await("the workers' connections to end", func() bool {
+		return len(d.sql("select 1 from pg_stat_activity where application_name = 'pgbench'")) == 0
+	})
 	d.settle()
 
 	truth, late := map[string][]string{}, map[string]int{}

@@ -37,8 +37,10 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// ownServer also lets the test run beside others.
 func ownServer(t *testing.T, settings ...string) *pgtest.Server {
 	t.Helper()
+	t.Parallel()
 	s, err := pgtest.New(settings...)
 	if errors.Is(err, pgtest.ErrNotInstalled) {
 		t.Skip("NOT TESTED:", err)

@@ -65,7 +65,7 @@ type slot struct {
 	// Foreign is set if it is of another database or kind, and so not ours to read or drop.
 	Foreign bool
 	// Lost is set if the server has given it up.
-	Lost, Active, Failover bool
+	Lost, Failover bool
 	// Lag is the WAL that is not confirmed, and Kept the WAL that the slot keeps on disk, in bytes.
 	Lag, Kept int64
 	// Left is how many more bytes the server may write before it gives the slot up. It is nil without a limit.
@@ -73,7 +73,7 @@ type slot struct {
 }
 
 const slotsSQL = `
-select slot_name as name, database is distinct from current_database() or plugin <> 'pgoutput' as foreign, active,
+select slot_name as name, database is distinct from current_database() or plugin <> 'pgoutput' as foreign,
   coalesce(wal_status = 'lost' or to_jsonb(s) ->> 'invalidation_reason' is not null, false) as lost,
   coalesce((to_jsonb(s) -> 'failover')::bool, false) as failover, safe_wal_size as left,
   greatest(pg_current_wal_lsn() - confirmed_flush_lsn, 0) as lag, greatest(pg_current_wal_lsn() - restart_lsn, 0) as kept
