@@ -112,8 +112,8 @@ func TestOpensReleasedData(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, problem := range lost(c.method+" "+c.path, before.Answers[c.method+" "+c.path], now) {
-					// Timers count from a restore, and the list of changes is not restored.
-					if !restored || !strings.Contains(problem, ".deadline is") && !strings.Contains(problem, ".applied_by is") {
+					// Timers count from a restore, and neither the list of changes nor the reports are restored.
+					if !restored || !strings.Contains(problem, ".deadline is") && !strings.Contains(problem, ".applied_by is") && !strings.Contains(problem, ".occurrences has 0") {
 						t.Error(problem)
 					}
 				}
