@@ -161,6 +161,9 @@ func (s *Shard) schedule(key Key, inst *instance) { s.index(key, inst, s.addDead
 func (s *Shard) unschedule(key Key, inst *instance) { s.index(key, inst, s.removeDeadline) }
 
 func (s *Shard) index(key Key, inst *instance, change func(deadlineGroup, deadline)) {
+	if s.clockless {
+		return
+	}
 	p := s.spec(inst.spec)
 	if due, ok := rules.Next(inst.rules); ok {
 		change(deadlineGroup{kind: ruleDeadline, spec: inst.spec}, deadline{at: due, ref: inst.ref(key)})

@@ -57,6 +57,8 @@ type Shard struct {
 	// calls Apply.
 	unread  bool
 	answers answers
+	// clockless is set in a Trial in which only event times let deadlines pass. Such a shard needs no index of them.
+	clockless bool
 	// lastLevel is the feature level of the entry before.
 	lastLevel uint32
 	// migrationWork is what migrations have cost in this entry; see maxEntryWork.

@@ -22,8 +22,8 @@ func NewTrial(def *typesv1.Specification) (*Trial, error) {
 		return nil, err
 	}
 	t.spec.namedFrontiers() // it would refuse the limit below
-	t.spec.definition.HistoryLimit, t.spec.rules.prune = math.MaxInt32, 0
-	t.shard.now, t.shard.applied = 1, 1
+	t.spec.definition.HistoryLimit = math.MaxInt32
+	t.shard.now, t.shard.applied, t.shard.clockless = 1, 1, true
 	return t, nil
 }
 
@@ -88,7 +88,6 @@ func (t *Trial) End(quietUntil int64, visit func(*Checked)) {
 		}
 		visit(&c)
 	}
-	s.unschedule(rec.key, in)
 	s.remove(rec)
 	s.records.recent = s.records.recent[:0]
 	if s.reports.Last() > maxTrialReports {

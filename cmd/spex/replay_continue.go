@@ -6,12 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -136,53 +133,4 @@ func (r *replayer) mayBeDue(in *client.Instance) bool {
 	return slices.ContainsFunc(in.GetExpected(), func(e *spexv1.Expectation) bool {
 		return !e.GetOverdue() && e.GetDeadline().AsTime().Before(r.clock.end)
 	})
-}
-
-// tieCount counts the cases with a deviation that depends on the order of equal times. It is safe for concurrent use.
-type tieCount struct {
-	mu    sync.Mutex // guards the fields below
-	judge *logcheck.Judge
-	cases int64
-}
-
-// add looks at a case that deviates.
-func (t *tieCount) add(reading *logcheck.Reading, c eventlog.Case, end time.Time) (err error) {
-	if !slices.ContainsFunc(c.Events, func(e eventlog.Event) bool { return e.Tied }) {
-		return nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.judge == nil {
-		if t.judge, err = logcheck.NewJudge(reading); err != nil {
-			return err
-		}
-	}
-	if res := t.judge.Check(c, end); res.Tied() {
-		t.cases++
-	}
-	return nil
-}
-
-// noteReading says how the log was read, unless that is what the flags say. Call it after the run.
-func (r *replayer) noteReading(a *cli.App, log *eventlog.Log) {
-	if r.reading.Decided() {
-		a.Notef("reading %s, as that fits %s", r.reading, r.spec)
-	}
-	if note := r.reading.Note(); note != "" {
-		a.Notef("%s", note)
-	}
-	noteTies(a, r.ties.cases, log)
-}
-
-// noteCases tells about the cases that did not begin in this log.
-func (r *replayer) noteCases(a *cli.App) {
-	if n := r.adopted.Load(); n > 0 {
-		a.Notef("adopted %s that began before the log", cli.Plural(n, "case"))
-	}
-	if n := r.repeated.Load(); n > 0 {
-		a.Notef("the instances had %s already: none is stored twice", cli.Plural(n, "event"))
-	}
-	if n := r.shifted.Load(); n > 0 {
-		a.Warnf("nothing was stored for %s with the steps of an earlier replay at later times: if these are new events, give --continue", cli.Plural(n, "case"))
-	}
 }

@@ -129,7 +129,15 @@ func (l *Log) convert(fields map[string]string) map[string]string {
 }
 
 // converted is convert for the data of an event.
-func (l *Log) converted(d rules.Data) rules.Data { return rules.DataOf(l.convert(d.Map())) }
+func (l *Log) converted(d rules.Data) rules.Data {
+	for name := range d.All() {
+		switch t := l.types[name]; {
+		case t == typesv1.DataType_DATA_TYPE_TIME, t == typesv1.DataType_DATA_TYPE_BOOL, t == typesv1.DataType_DATA_TYPE_NUMBER && l.notation.times.isBook:
+			return rules.DataOf(l.convert(d.Map()))
+		}
+	}
+	return d
+}
 
 // time reads a time that is written like the timestamps, or is certain by itself.
 func (n *notation) time(text string) (time.Time, bool) {

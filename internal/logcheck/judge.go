@@ -75,8 +75,8 @@ type Judge struct {
 	// trial has the traffic of the log. Other orders of equal times are tried in spare.
 	trial, spare *fsm.Trial
 	timed        bool
-	// fine is nil if each case must be stored.
-	fine *variants
+	// variants is nil if each case must be stored.
+	variants *variants
 	// step and observed are used for all steps.
 	step     statev1.Step
 	observed statev1.Observation
@@ -105,17 +105,11 @@ func (j *Judge) Check(c eventlog.Case, end time.Time) Result {
 
 func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
 	p := j.reading.Plan(c)
-	res := Result{Adopted: p.Start.Adopted, Events: Events{OK: int64(len(c.Events))}}
-	if j.fine.has(&p) {
-		return res
-	}
-	stored, refusal := j.store(trial, &p)
+	res := Result{Adopted: p.Start.Adopted}
+	stored, refusal := j.judge(trial, &p, end, func(s *fsm.Checked) { res.add(&p, s) })
 	reached := 0
 	if stored > 0 {
-		if reached = p.Reached(stored - 1); refusal != "" {
-			end = time.Time{}
-		}
-		trial.End(nanos(end), func(s *fsm.Checked) { res.add(&p, s) })
+		reached = p.Reached(stored - 1)
 	}
 	res.Events.OK = int64(reached) - res.Events.New - res.Events.Unclear - res.Events.Forbidden
 	res.Events.Refused = int64(len(c.Events) - reached)
@@ -126,10 +120,31 @@ func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
 		}
 		res.Findings = append(res.Findings, f)
 	}
-	if len(res.Findings) == 0 && res.Events.OK == int64(len(c.Events)) {
-		j.fine.addLast()
-	}
 	return res
+}
+
+// judge calls visit for the steps of a plan that are not ok or have findings. Its results are those of store.
+func (j *Judge) judge(trial *fsm.Trial, p *Plan, end time.Time, visit func(*fsm.Checked)) (stored int, refusal string) {
+	steps, known := j.variants.find(p)
+	if known {
+		for i := range steps {
+			visit(&steps[i])
+		}
+		return len(p.Steps) + 1, ""
+	}
+	switch stored, refusal = j.store(trial, p); {
+	case stored == 0:
+	case refusal != "":
+		trial.End(0, visit)
+	default:
+		trial.End(nanos(end), func(s *fsm.Checked) {
+			if visit(s); j.variants.wanted() {
+				steps = append(steps, *s)
+			}
+		})
+		j.variants.addLast(steps)
+	}
+	return stored, refusal
 }
 
 // store stores the steps of a plan as a cluster would. It returns their number, with the first one, and why the next is refused.

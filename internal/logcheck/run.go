@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/eventlog"
 )
 
@@ -51,7 +52,7 @@ func (job Job) Run(ctx context.Context) (*Summary, error) {
 			return nil, err
 		}
 		if !job.Draws && !judges[i].timed && len(r.def.GetRules()) == 0 {
-			judges[i].fine = &variants{known: map[string]struct{}{}}
+			judges[i].variants = &variants{known: map[string][]fsm.Checked{}}
 		}
 	}
 	p := pipeline{Job: job, work: make(chan *batch, 2*len(judges)), summary: newSummary(r)}

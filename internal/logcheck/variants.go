@@ -1,46 +1,53 @@
 package logcheck
 
-// Limits of variants.
-const (
-	maxVariantBytes = 16 << 10
-	maxVariantsSize = 8 << 20
+import (
+	"github.com/spexio/spex/fsm"
 )
 
-// variants has the sequences of steps that the shard found to be ok. Without rules and deadlines, nothing else of a case decides
-// that, and most cases of a log share a few of them. A nil value has none, and takes none.
+// Limits of variants, in bytes: of one, and of all.
+const (
+	maxVariant  = 16 << 10
+	maxVariants = 8 << 20
+)
+
+// variants has what the shard said about sequences of steps. Without rules and deadlines, nothing else of a case decides that, and
+// most cases of a log share a few of them. A nil value has none, and takes none.
 type variants struct {
-	known map[string]struct{}
+	known map[string][]fsm.Checked
 	size  int
-	// last is the key of the plan in the last call of has. It is empty if that plan cannot be kept.
+	// last is the key of the plan in the last call of find. It is empty if that plan cannot be kept.
 	last []byte
 }
 
-// has reports whether the steps of a plan are known to be ok.
-func (v *variants) has(p *Plan) bool {
+// find returns the steps of a plan that are not ok, if it is known.
+func (v *variants) find(p *Plan) (steps []fsm.Checked, known bool) {
 	if v == nil {
-		return false
+		return nil, false
 	}
 	key := append(append(v.last[:0], byte(oneIf(p.Start.Adopted))), p.Start.State...)
 	if v.last = key[:0]; !storable(p.Start.Time) {
-		return false
+		return nil, false
 	}
 	for i, s := range p.Steps {
-		if len(key) > maxVariantBytes || !storable(p.EventOf(i).Time) {
-			return false
+		if len(key) > maxVariant || !storable(p.EventOf(i).Time) {
+			return nil, false
 		}
 		for _, name := range [...]string{s.From, s.Action, s.To} {
 			key = append(append(key, 0xff), name...) // no name has this byte: names are UTF-8
 		}
 	}
 	v.last = key
-	_, known := v.known[string(key)]
-	return known
+	steps, known = v.known[string(key)]
+	return steps, known
 }
 
-// addLast adds the plan of the last call of has.
-func (v *variants) addLast() {
-	const overhead = 64 // of an element of the map
-	if v != nil && len(v.last) > 0 && v.size < maxVariantsSize {
-		v.known[string(v.last)], v.size = struct{}{}, v.size+len(v.last)+overhead
+// wanted reports whether addLast would keep something.
+func (v *variants) wanted() bool { return v != nil && len(v.last) > 0 && v.size < maxVariants }
+
+// addLast adds the plan of the last call of find.
+func (v *variants) addLast(steps []fsm.Checked) {
+	const element, step = 64, 512 // about the bytes of an element of the map, and of a step with its explanation
+	if v.wanted() {
+		v.known[string(v.last)], v.size = steps, v.size+element+len(v.last)+step*len(steps)
 	}
 }

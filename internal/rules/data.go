@@ -32,7 +32,11 @@ func (d Data) Map() map[string]string {
 	if d == "" {
 		return nil
 	}
-	return maps.Collect(d.All())
+	fields := map[string]string{}
+	for name, text := range d.All() {
+		fields[name] = text
+	}
+	return fields
 }
 
 // All yields the names and values of the fields.
