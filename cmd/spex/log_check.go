@@ -181,7 +181,7 @@ func (c *logCheck) progress(log *eventlog.Log) string {
 	if n := c.cases.Load(); n > 0 {
 		line = fmt.Sprintf("checked %s, %s", cli.Plural(n, "case"), cli.Plural(c.findings.Load(), "finding"))
 	}
-	if done, total := log.Progress(); total > 0 {
+	if done, total := log.Progress(); done < total {
 		return cli.ProgressBar(done, total) + " " + line
 	}
 	return line

@@ -108,7 +108,8 @@ func TestLogCheckAgreesWithReplay(t *testing.T) {
 		if found, stored := s.findingsOfCheck(), s.findingsOfCluster(checked.Cases); !slices.Equal(found, stored) {
 			rt.Fatalf("log check finds\n%s\nthe cluster has\n%s", strings.Join(found, "\n"), strings.Join(stored, "\n"))
 		}
-		if status == cli.ExitFailed || strings.Contains(flags, "--adopt") { // the later events of a case help to adopt it
+		// The later events of a case help to adopt it, and a model that has learned the whole log judges its beginning differently.
+		if status == cli.ExitFailed || strings.Contains(flags, "--adopt") || !strings.Contains(text, "model: specification") {
 			return
 		}
 		end := rapid.SampledFrom(rows).Draw(rt, "last row of the first export").hour

@@ -49,10 +49,9 @@ each of its events a step. 'spex log check' gives the same results without a ser
 
 The summary counts the events by conformance. It also has the timeouts, and for each rule
 the cases in which it was broken, overdue or unchecked.
-` + stepsHelp + `
-After the replay, only transition_timeout also passes by the clock of the cluster. To import
-instances that programs will continue, give --live: all their deadlines then count from
-the replay.
+` + stepsHelp + ` After the replay, only transition_timeout also passes
+by the clock of the cluster. To import instances that programs will continue, give --live:
+all their deadlines then count from the replay.
 
 Cases are spread over --concurrency workers; the steps of a case stay in order.
 The ids of the requests follow from the case and the position of the event, so the

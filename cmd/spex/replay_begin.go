@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -23,7 +22,7 @@ func (c *caseRun) begin(ctx context.Context) (known bool, err error) {
 	if failed(err) {
 		return errors.Is(err, client.ErrRequestIDReused) || errors.Is(err, client.ErrInstanceInUse), err
 	}
-	c.incarnation, c.state = resp.GetIncarnation(), cmp.Or(c.Start.State, resp.GetState())
+	c.incarnation, c.state = resp.GetIncarnation(), resp.GetState()
 	if (&client.Event{Response: resp}).Deviates() {
 		c.tally.initDeviations++
 	}

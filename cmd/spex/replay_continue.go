@@ -77,6 +77,9 @@ func (c *caseRun) beginAnew(ctx context.Context) error {
 			if c.later = ok && plan.After > 1; c.later && (c.Start.Adopted || len(c.Steps) == 0 || c.Seq(len(c.Steps)-1) > history.Last().GetSeq()) {
 				return errGoesOn
 			}
+			if ok && c.Start.Adopted { // the instance may have begun in another state
+				c.Plan = plan
+			}
 		}
 	}
 	c.begun = err == nil

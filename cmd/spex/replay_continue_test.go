@@ -40,6 +40,7 @@ func TestReplayContinuesCases(t *testing.T) {
 		{name: "cut between equal times", first: actions + "c,submit,@1|c,approve,@2", second: actions + "c,fund,@2", want: funded},
 		{name: "the same action again", first: actions + "c,submit,@1", second: actions + "c,submit,@30", want: "initialisation>draft submit>review submit>review!"},
 		{name: "states", first: states + "c,draft,@1|c,review,@2|c,review,@3", second: states + "c,review,@3|c,approved,@30|c,funded,@31", want: funded},
+		{name: "back in the initial state", first: states + "c,draft,@1|c,review,@2", second: states + "c,draft,@30", want: "initialisation>draft submit>review unknown>draft!"},
 		{name: "only the creation before", first: states + "c,draft,@1", second: states + "c,review,@29|c,approved,@30|c,funded,@31", want: funded},
 		{name: "adopted", first: olds + "c,review,approved,@1", second: olds + "c,approved,funded,@30", want: "initialisation>review approve>approved fund>funded"},
 		{name: "a day is missing", first: olds + "c,draft,review,@1", second: olds + "c,approved,funded,@60", want: "initialisation>draft submit>review missed>approved! fund>funded"},

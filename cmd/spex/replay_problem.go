@@ -19,7 +19,7 @@ func (c *caseRun) problem(ctx context.Context, err error) string {
 	reused := errors.Is(err, client.ErrRequestIDReused)
 	switch {
 	case c.later:
-		return fmt.Sprintf("case %q has only events after the steps of an earlier replay, or repeats the last ones (line %d): give --continue if it goes on; if not, %s", c.ID, c.Events[0].Line, c.wayOut())
+		return fmt.Sprintf("case %q (from line %d) goes on after an earlier replay: give --continue to add its new events; if it is another case, %s", c.ID, c.Events[0].Line, c.wayOut())
 	case errors.Is(err, errDoesNotFit):
 		return fmt.Sprintf("case %q (from line %d) %v; %s", c.ID, c.Start.Line, err, c.wayOut())
 	case !c.begun || c.recorded == len(c.Steps):

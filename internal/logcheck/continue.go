@@ -71,7 +71,9 @@ func (p *Plan) fits(h History) bool {
 			return false
 		}
 	}
-	return true
+	// Events that repeat a state have no step to compare. They repeat it only until the next stored step.
+	next := h.At(p.Seq(len(p.Steps)))
+	return next.GetEventTime() == nil || !p.Events[len(p.Events)-1].Time.After(timeOf(next))
 }
 
 // is reports whether the i-th step of a plan is a stored one.
