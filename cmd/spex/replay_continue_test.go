@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -15,12 +16,14 @@ func (s session) history(id string) string {
 		if step.Conformance == "forbidden" {
 			text += "!"
 		}
+		var findings []string
 		for _, f := range step.Findings {
 			if !f.Withdrawn {
-				text += fmt.Sprintf("[%s %s]", f.Kind, f.Rule)
+				findings = append(findings, fmt.Sprintf("[%s %s]", f.Kind, f.Rule))
 			}
 		}
-		steps = append(steps, text)
+		slices.Sort(findings) // they have the order in which exports showed them
+		steps = append(steps, text+strings.Join(findings, ""))
 	}
 	return strings.Join(steps, " ")
 }
