@@ -92,7 +92,7 @@ const (
 	DefaultTimestamp = "time:timestamp"
 )
 
-// NoColumn, as Columns.Timestamp or Columns.FromState, means that a table is read without one, unless a column has this name.
+// NoColumn as Columns.Timestamp or Columns.FromState means that a table is read without one, unless a column has this name.
 const NoColumn = "none"
 
 // Columns names the columns of a table, or the keys of the attributes of an XES file. In

@@ -1,4 +1,4 @@
-package look
+package graphsvg
 
 import (
 	"strings"
@@ -19,7 +19,7 @@ func TestDrawingShowsHowOften(t *testing.T) {
 		},
 	}
 	var out strings.Builder
-	if err := writeGraph(t.Context(), &out, "order", g); err != nil {
+	if err := Write(t.Context(), &out, "order", g); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{">1434</text>", ">internal step 5</text>"} {
