@@ -16,11 +16,10 @@ type StepResult struct {
 	// From is empty for an initialisation. It is also empty for a duplicate if neither the history nor the
 	// request window has the step any longer.
 	From, Action, State string
-	// Effect is what the request did. From EFFECT_UNCHANGED on it stored no step, and Ref is the last step of the instance, if any.
-	Effect typesv1.Effect
-	Kind   typesv1.StepKind
 	Outcome
-	Verdict   typesv1.Verdict
+	Verdict typesv1.Verdict
+	// Effect is what the request did. From EFFECT_UNCHANGED on it stored no step, and Ref is the last step of the instance, if any.
+	Effect    typesv1.Effect
 	Judgement *typesv1.Judgement
 	// Rejected is set when the policy of the specification rejects the verdict.
 	Rejected bool
@@ -29,6 +28,7 @@ type StepResult struct {
 	// Duplicate is set when an earlier request stored the step.
 	Duplicate bool
 	OffModel  bool
+	Kind      typesv1.StepKind
 	// RunViolation is set for the step at which the shard found that the run of the instance violates the
 	// specification, and for all later steps.
 	RunViolation *typesv1.RunViolation
