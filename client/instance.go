@@ -189,7 +189,7 @@ func (c *Client) completeInit(ctx context.Context, sc stepCall) error {
 	if sc.init != nil {
 		sc.init.MinCatalogIndex = c.CatalogIndex()
 	} else {
-		sc.step.MinCatalogIndex = c.CatalogIndex()
+		sc.step.MinCatalogIndex = max(sc.step.MinCatalogIndex, c.CatalogIndex())
 	}
 	return nil
 }

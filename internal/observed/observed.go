@@ -3,10 +3,11 @@ package observed
 
 import spexv1 "github.com/spexio/spex/proto/spex/v1"
 
-// Is reports whether a step lacks an action, or has a field for observations.
+// Is reports whether a step has a state without an action, or has a field for observations.
 func Is(r *spexv1.TransitionRequest) bool {
-	return r.GetAction() == "" || r.FromState != "" || r.Position != nil || r.Spec != "" || r.Adopt || r.SkipUnknown || Standalone(r) ||
-		r.SpecVersion != 0 || len(r.Meta) > 0 || r.EventClock || r.MinCatalogIndex != 0
+	return r.GetAction() == "" && r.GetToState() != "" || r.GetFromState() != "" || r.GetPosition() != nil || r.GetSpec() != "" ||
+		r.GetAdopt() || r.GetSkipUnknown() || Standalone(r) ||
+		r.GetSpecVersion() != 0 || len(r.GetMeta()) > 0 || r.GetEventClock() || r.GetMinCatalogIndex() != 0
 }
 
 // MayBegin reports whether a step begins its instance if that is unknown.
