@@ -65,6 +65,8 @@ type replayJSON struct {
 	Conformance conformanceCountsJSON `json:"conformance"` // the stored events by conformance
 	Timeouts    int64                 `json:"timeouts"`    // how often a case waited longer than `timeouts` or `transition_timeout` allow, by the times of the log
 	Rules       []replayRuleJSON      `json:"rules"`       // the rules of the specification
+
+	RepeatedStates int64 `json:"repeated_states"` // with states alone, rows that repeat the state of their case; they are not events
 }
 
 // conformanceCountsJSON counts steps by conformance.

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -99,6 +101,9 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 	return c.outcome(summary)
 }
 
+// otherPictures are the extensions of the formats that people may expect of --draw.
+var otherPictures = strings.Fields(".png .jpg .jpeg .gif .webp .avif .heic .bmp .tif .tiff .ico .pdf .ps .eps .emf .wmf .svgz .dot .gv .mmd")
+
 // checkFiles refuses command lines that cannot work, or that would replace a file that is read.
 func (c *logCheck) checkFiles(path, specFile string) error {
 	if path == stdio && specFile == stdio {
@@ -109,6 +114,9 @@ func (c *logCheck) checkFiles(path, specFile string) error {
 	}
 	if c.out != "" && c.picture != "" && filepath.Clean(c.out) == filepath.Clean(c.picture) {
 		return cli.Usagef("--out and --draw name the same file")
+	}
+	if ext := filepath.Ext(c.picture); slices.Contains(otherPictures, strings.ToLower(ext)) {
+		return cli.Usagef("--draw writes only SVG: name the file %s", shellWord(strings.TrimSuffix(c.picture, ext)+".svg"))
 	}
 	for _, o := range [][2]string{{"--out", c.out}, {"--draw", c.picture}} {
 		flag, target := o[0], o[1]
@@ -160,7 +168,9 @@ func (c *logCheck) judge(ctx context.Context, each func(*logcheck.Result) error)
 	cases := func(yield func(eventlog.Case, error) bool) {
 		first := true
 		for one, err := range c.reading.Cases() {
-			c.clock.see(one, first)
+			if err == nil {
+				err = c.clock.see(one, first)
+			}
 			c.values.see(one)
 			if first = false; !yield(one, err) {
 				return
@@ -197,8 +207,9 @@ func (c *logCheck) note(a *cli.App, log *eventlog.Log, s *logcheck.Summary) {
 		a.Notef("%s has no 'model: specification', so states may have any names: only the order of actions is checked, up to the first forbidden one of a case.", c.definition.GetName())
 	}
 	c.clock.note(a, "")
-	c.values.warn(a, c.log, c.definition)
+	c.values.warn(a, log, c.log, c.definition)
 	noteTies(a, s.Tied, log)
+	noteRepeats(a, c.reading, s.Repeats)
 	if _, _, old := c.reading.Columns(); s.Early > 0 && old == "" && !c.adopt {
 		a.Notef("In %s the first event is one from the middle of a case. If cases began before the log, give --adopt.", cli.Plural(s.Early, "case"))
 	}

@@ -27,6 +27,7 @@ type logCheckJSON struct {
 	Events          int64                 `json:"events"`           // those by conformance, and the unchecked ones
 	Conformance     conformanceCountsJSON `json:"conformance"`      // the checked events by conformance
 	UncheckedEvents int64                 `json:"unchecked_events"` // events that cannot be steps, and those after them in their cases
+	RepeatedStates  int64                 `json:"repeated_states"`  // with states alone, rows that repeat the state of their case; they are not events
 	Timeouts        int64                 `json:"timeouts"`         // how often a case waited longer than `timeouts` or `transition_timeout` allow
 	Rules           []replayRuleJSON      `json:"rules"`            // the rules of the specification
 	Findings        []findingGroupJSON    `json:"findings"`         // up to 10,000 kinds: deviations first, then the most frequent
@@ -69,7 +70,7 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) l
 	out := logCheckJSON{
 		File: path, Spec: c.definition.GetName(), Cases: s.Cases, ConformingCases: s.Conforming, DeviatingCases: s.Deviating, IncompleteCases: s.Incomplete,
 		AdoptedCases: s.Adopted, TiedCases: s.Tied, SequenceColumn: log.SequenceColumn(),
-		Events: e.OK + e.New + e.Unclear + e.Forbidden + e.Refused, UncheckedEvents: e.Refused,
+		Events: e.OK + e.New + e.Unclear + e.Forbidden + e.Refused, UncheckedEvents: e.Refused, RepeatedStates: s.Repeats.Count,
 		Conformance: conformanceCountsJSON{OK: e.OK, New: e.New, Unclear: e.Unclear, Forbidden: e.Forbidden},
 		Timeouts:    s.Findings[logcheck.Timeout], OtherFindings: s.Ungrouped, Rules: []replayRuleJSON{},
 		Reading: logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp, Sequence: columns.Sequence},
@@ -116,6 +117,9 @@ func (c *logCheck) draw(w io.Writer, p cli.Painter, l *logCheckJSON, log *eventl
 	}
 	n := l.Conformance
 	pairs.Add("events", joinCounts(count{n.OK, "ok"}, count{n.New, "new"}, count{n.Unclear, "unclear"}, count{n.Forbidden, "forbidden"}, count{l.UncheckedEvents, "not checked"}))
+	if l.RepeatedStates > 0 {
+		pairs.Add("no step", cli.Plural(l.RepeatedStates, "row")+" with a repeated state")
+	}
 	pairs.Add("read as", c.reading.String())
 	pairs.Add("file", log.Counts().String())
 	pairs.Write(w, p)

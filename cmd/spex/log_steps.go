@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
+	"github.com/spexio/spex/internal/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -98,6 +99,14 @@ func noteTies(a *cli.App, cases int64, log *eventlog.Log) {
 	}
 }
 
+// noteRepeats warns of rows that repeat a state, if they may have been steps.
+func noteRepeats(a *cli.App, reading *logcheck.Reading, r logcheck.Repeats) {
+	if r.Doubtful > 0 {
+		a.Warnf("a row that repeats the state is no step, which may hide findings in %s, first in %s: if such rows are steps, export their actions too, and name that column with --activity",
+			cli.Plural(r.Doubtful, "row"), reading.Doubt(r))
+	}
+}
+
 // seenValues has the keys of metadata and data for which a log had a value.
 type seenValues struct{ meta, data map[string]bool }
 
@@ -116,7 +125,7 @@ func (v *seenValues) see(c eventlog.Case) {
 }
 
 // warn names the columns and declared fields for which the log had no value.
-func (v *seenValues) warn(a *cli.App, f logfile.Flags, definition *typesv1.Specification) {
+func (v *seenValues) warn(a *cli.App, log *eventlog.Log, f logfile.Flags, definition *typesv1.Specification) {
 	if v.meta == nil {
 		return
 	}
@@ -135,7 +144,11 @@ func (v *seenValues) warn(a *cli.App, f logfile.Flags, definition *typesv1.Speci
 		if field.OfCase {
 			flag = "--meta"
 		}
-		if !v.meta[field.Name] && !v.data[field.Name] {
+		switch paths := log.PathsTo(field.Name); {
+		case v.meta[field.Name] || v.data[field.Name]:
+		case len(paths) > 1:
+			a.Warnf("the field %q was not read, since it may be %s: name its column with %s %s=COLUMN", field.Name, wording.List(paths, "or"), flag, field.Name)
+		default:
 			a.Warnf("the log has no value for the field %q: name its column with %s %s=COLUMN", field.Name, flag, field.Name)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/logfile"
+	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
 	"github.com/spexio/spex/internal/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -149,12 +150,12 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		logfile.PrintNotes(a, log)
 		r.noteReading(a, log)
 		out := r.summary(a.Now().Sub(started))
-		return reportReplay(a, r, out, f, runErr)
+		return reportReplay(a, r, log, out, f, runErr)
 	})
 }
 
 // reportReplay shows the summary and returns an error if the exit status must not be 0.
-func reportReplay(a *cli.App, r *replayer, out replayJSON, f replayFlags, runErr error) error {
+func reportReplay(a *cli.App, r *replayer, log *eventlog.Log, out replayJSON, f replayFlags, runErr error) error {
 	for _, problem := range r.problems.list() {
 		a.Notef("%s", problem)
 	}
@@ -179,7 +180,7 @@ func reportReplay(a *cli.App, r *replayer, out replayJSON, f replayFlags, runErr
 		a.Warnf("the summary lacks the rules and timeouts of %s that the cluster has deleted or pruned: replay with another --prefix", cli.Plural(n, "case"))
 	}
 	r.clock.note(a, " For instances that go on, replay with --live.")
-	r.values.warn(a, f.log, r.definition)
+	r.values.warn(a, log, f.log, r.definition)
 	r.noteCases(a)
 	if n := r.initDeviations.Load(); n > 0 {
 		a.Warnf("%s deviated too; they are not counted as events", cli.Plural(n, "initialisation"))
@@ -212,6 +213,9 @@ func drawReplay(w io.Writer, p cli.Painter, r replayJSON, specName string, timed
 	t.Row("  forbidden", number(r.Conformance.Forbidden, cli.Bad))
 	t.Row("  pending", number(r.Conformance.Pending, cli.Warn))
 	t.Row("  errors", number(r.Errors, cli.Bad))
+	if r.RepeatedStates > 0 {
+		t.Row("repeated states", r.RepeatedStates)
+	}
 	if timed {
 		t.Row("timeouts", number(r.Timeouts, cli.Bad))
 	}

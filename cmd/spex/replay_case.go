@@ -94,7 +94,9 @@ func (c *caseRun) finish() int {
 		return 0
 	}
 	reached := c.Reached(c.recorded)
-	stepless := int64(reached)
+	repeats := c.replayer.reading.Repeats(&c.Plan, reached)
+	c.replayer.repeats.add(repeats)
+	stepless := int64(reached) - repeats.Count
 	for i := range c.recorded {
 		if c.Counts(i) {
 			stepless--

@@ -19,8 +19,10 @@ type logClock struct {
 	refused atomic.Bool
 	// end is until when the log is complete, zero if it has no times. It is set before the first case is played.
 	end time.Time
-	// latest returns the latest time that was read. It is nil if end was known before.
-	latest func() time.Time
+	// given is set if end is that of --until.
+	given bool
+	// earliest and latest return these times of what was read. They are nil unless the clock is wanted.
+	earliest, latest func() time.Time
 	// untimed counts the events without a time, and stepless the cases without a step that the cluster was too old to check.
 	untimed  int64
 	stepless atomic.Int64
@@ -30,35 +32,45 @@ func (c *logClock) on() bool { return c.wanted && !c.refused.Load() }
 
 // prepare decides how the end of the log is found, if the clock is wanted.
 func (c *logClock) prepare(ctx context.Context, a *cli.App, log *eventlog.Log, path string, f *stepFlags) error {
-	if c.end = f.end; !c.wanted || !c.end.IsZero() {
+	if c.end, c.given = f.end, !f.end.IsZero(); !c.wanted {
 		return nil
 	}
+	ahead := log
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && path != "-" && log.Streamed() {
-		if log, err = f.log.Open(a, path); err != nil {
+		if ahead, err = f.log.AllCases().Open(a, path); err != nil {
 			return err
 		}
-		defer log.Close()
-		for range log.Cases() { // the replay itself meets an error again, and reports it
+		defer ahead.Close()
+		for range ahead.Cases() { // the replay itself meets an error again, and reports it
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 		}
 	}
 	now := a.Now()
-	c.latest = func() time.Time { return slices.MinFunc([]time.Time{log.Latest(), now}, time.Time.Compare) } // nobody knows what will not happen
+	c.earliest = ahead.Earliest
+	c.latest = func() time.Time {
+		read := slices.MaxFunc([]time.Time{ahead.Latest(), log.Latest()}, time.Time.Compare)
+		return slices.MinFunc([]time.Time{read, now}, time.Time.Compare) // nobody knows what will not happen
+	}
 	return nil
 }
 
 // see looks at a case before it is played. first is set for the first one.
-func (c *logClock) see(one eventlog.Case, first bool) {
-	if first && c.latest != nil {
+func (c *logClock) see(one eventlog.Case, first bool) error {
+	switch {
+	case !first || !c.wanted:
+	case !c.given:
 		c.end = c.latest()
+	case c.end.Before(c.earliest()):
+		return cli.Usagef("--until %s is before the first event of the log, at %s: give the time until which the log is complete", cli.ShowSecond(c.end), cli.ShowSecond(c.earliest()))
 	}
 	for _, e := range one.Events {
 		if e.Time.IsZero() {
 			c.untimed++
 		}
 	}
+	return nil
 }
 
 // note says how far deadlines were checked. more follows the sentence about the end of the log.
@@ -69,11 +81,16 @@ func (c *logClock) note(a *cli.App, more string) {
 	if !c.on() {
 		return
 	}
-	if !c.end.IsZero() && c.latest != nil {
+	if !c.end.IsZero() {
 		a.Notef("Deadlines count by the times of the log, until %s; --until gives another end.%s", cli.ShowSecond(c.end), more)
 	}
-	if c.latest != nil && c.latest().After(c.end) {
-		a.Warnf("the log came through a pipe, and ends later than that: run the command again with --until %s", c.latest().UTC().Format(time.RFC3339))
+	switch latest := c.latest(); {
+	case !latest.After(c.end):
+	case c.given:
+		a.Warnf("the log has events after --until, up to %s: deadlines in between may be missed without a finding", cli.ShowSecond(latest))
+	default:
+		a.Warnf("the end of the log was not known when its first cases were checked, as with XES from a pipe: to check all deadlines, run the command again with --until %s",
+			latest.UTC().Format(time.RFC3339Nano))
 	}
 	if c.untimed > 0 {
 		a.Warnf("deadlines were not checked for %s: times are missing in the log, or --timestamp has to name their column", cli.Plural(c.untimed, "event"))

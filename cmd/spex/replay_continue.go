@@ -46,12 +46,8 @@ func (c *caseRun) resume(ctx context.Context) error {
 	}
 	last := history.Last()
 	plan, ok := c.replayer.reading.Continue(c.Case, history)
-	switch {
-	case !ok && (last.GetEventTime() == nil || c.Events[0].Time.IsZero()):
-		return fmt.Errorf("%w: without times, the log must have the case from its beginning", errDoesNotFit)
-	case !ok:
-		return fmt.Errorf("%w: up to the last one, %q at %s, its events are not the stored ones in their order",
-			errDoesNotFit, last.GetAction(), cli.ShowTime(last.GetEventTime().AsTime()))
+	if !ok {
+		return fmt.Errorf("%w: %s", errDoesNotFit, c.replayer.reading.Misfit(c.Case, history, cli.ShowTime))
 	}
 	c.Plan, c.begun, c.incarnation, c.state = plan, true, in.GetIncarnation(), last.GetState()
 	for ; c.recorded < len(c.Steps) && c.Seq(c.recorded) <= last.GetSeq(); c.recorded++ {

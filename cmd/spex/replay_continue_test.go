@@ -48,8 +48,13 @@ func TestReplayContinuesCases(t *testing.T) {
 		{name: "adopted", first: olds + "c,review,approved,@1", second: olds + "c,approved,funded,@30", want: "initialisation>review approve>approved fund>funded"},
 		{name: "a day is missing", first: olds + "c,draft,review,@1", second: olds + "c,approved,funded,@60", want: "initialisation>draft submit>review missed>approved! fund>funded"},
 		{name: "a late row", first: actions + "c,submit,@1|c,fund,@3", second: actions + "c,approve,@2|c,fund,@3",
-			want: "initialisation>draft submit>review fund>funded!", refusal: `up to the last one, "fund" at 2015-03-01 03:00`},
-		{name: "equal times in another order", first: actions + "c,submit,@1|c,approve,@2|c,fund,@2", second: actions + "c,fund,@2|c,approve,@2|c,repay,@3", want: funded, refusal: "not the stored ones"},
+			want: "initialisation>draft submit>review fund>funded!", refusal: `line 2 has "approve" at 2015-03-01 02:00`},
+		{name: "a day was skipped", first: actions + "c,submit,@1|c,fund,@50", second: actions + "c,submit,@1|c,approve,@30",
+			want: "initialisation>draft submit>review fund>funded!", refusal: `which is late: the instance lacks it, and has gone on with "fund" at 2015-03-03`},
+		{name: "a late state", first: states + "c,draft,@1|c,review,@2|c,funded,@9", second: states + "c,review,@3|c,approved,@4",
+			want: "initialisation>draft submit>review unknown>funded!", refusal: `line 3 has "approved" at`},
+		{name: "another event", first: actions + "c,submit,@1|c,approve,@2|c,fund,@3", second: actions + "c,submit,@1|c,decline,@2", want: funded, refusal: `where the instance has "approve" at`},
+		{name: "equal times in another order", first: actions + "c,submit,@1|c,approve,@2|c,fund,@2", second: actions + "c,fund,@2|c,approve,@2|c,repay,@3", want: funded, refusal: "in the other order"},
 		{name: "no times", first: "case,activity|c,submit|c,approve|c,fund", second: "case,activity|c,repay", want: funded, refusal: "without times"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

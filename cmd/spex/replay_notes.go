@@ -35,6 +35,24 @@ func (t *tieCount) add(reading *logcheck.Reading, c eventlog.Case, end time.Time
 	return nil
 }
 
+// repeatCount adds up the rows that repeat a state. It is safe for concurrent use.
+type repeatCount struct {
+	mu  sync.Mutex // guards sum
+	sum logcheck.Repeats
+}
+
+func (c *repeatCount) add(r logcheck.Repeats) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sum.Add(r)
+}
+
+func (c *repeatCount) get() logcheck.Repeats {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sum
+}
+
 // noteReading says how the log was read, unless that is what the flags say. Call it after the run.
 func (r *replayer) noteReading(a *cli.App, log *eventlog.Log) {
 	if r.reading.Decided() {
@@ -44,6 +62,7 @@ func (r *replayer) noteReading(a *cli.App, log *eventlog.Log) {
 		a.Notef("%s", note)
 	}
 	noteTies(a, r.ties.cases, log)
+	noteRepeats(a, r.reading, r.repeats.get())
 }
 
 // noteCases tells about the cases that did not begin in this log.

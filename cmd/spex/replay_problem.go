@@ -21,7 +21,7 @@ func (c *caseRun) problem(ctx context.Context, err error) string {
 	case c.later:
 		return fmt.Sprintf("case %q (from line %d) goes on after an earlier replay: give --continue to add its new events; if it is another case, %s", c.ID, c.Events[0].Line, c.wayOut())
 	case errors.Is(err, errDoesNotFit):
-		return fmt.Sprintf("case %q (from line %d) %v; %s", c.ID, c.Start.Line, err, c.wayOut())
+		return fmt.Sprintf("case %q %v; %s", c.ID, err, c.wayOut())
 	case !c.begun || c.recorded == len(c.Steps):
 		if reused {
 			return fmt.Sprintf("case %q was replayed before with another initial state or other metadata%s; %s", c.ID, c.beginLine(), c.wayOut())

@@ -52,6 +52,7 @@ type replayer struct {
 	// the cases that count as stored although all their times are later.
 	adopted, repeated, shifted atomic.Int64
 	ties                       tieCount
+	repeats                    repeatCount
 	// While run is under way, only feed may use values and played, which has the cases of a log that continues others.
 	values seenValues
 	played map[string]bool
@@ -114,7 +115,9 @@ func (r *replayer) feed(ctx context.Context, cases iter.Seq2[eventlog.Case, erro
 		if r.values.see(c); r.continues && r.clock.on() {
 			r.played[c.ID] = true
 		}
-		r.clock.see(c, r.cases.Add(1) == 1)
+		if err := r.clock.see(c, r.cases.Add(1) == 1); err != nil {
+			return err
+		}
 		r.events.Add(int64(len(c.Events)))
 		select {
 		case queue <- c:
@@ -172,9 +175,11 @@ func pause(ctx context.Context, d time.Duration) bool {
 
 // summary returns the counts so far.
 func (r *replayer) summary(took time.Duration) replayJSON {
+	repeats := r.repeats.get().Count
 	out := replayJSON{
 		Cases:                    r.cases.Load(),
-		Events:                   r.events.Load(),
+		Events:                   r.events.Load() - repeats,
+		RepeatedStates:           repeats,
 		OK:                       r.ok.Load(),
 		DeviationStillEquivalent: r.still.Load(),
 		DeviationNotEquivalent:   r.not.Load(),

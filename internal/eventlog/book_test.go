@@ -63,7 +63,7 @@ func TestWorkbooks(t *testing.T) {
 			}
 		})
 	}
-	for sheet, want := range map[string]string{"4": `has no sheet "4"; there are "Read me", "Orders", "Texts"`, "Read me": `no column "case:concept:name"`} {
+	for sheet, want := range map[string]string{"4": `has no sheet "4"; there are "Read me", "Orders", "Texts"`, "Read me": `found no column for the case`} {
 		if _, err := read(both, "l.xlsx", Options{Sheet: sheet}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("sheet %s: got %v, want %s", sheet, err, want)
 		}

@@ -50,7 +50,7 @@ type MissingColumnError struct {
 	Line int
 	// Role is what the column is for: case, activity, timestamp, state, from-state, sequence, where, meta or data.
 	Role string
-	// Column is the missing name.
+	// Column is the missing name. It is empty if none was given, and a table has none of the usual ones.
 	Column string
 	// Have lists the existing names, in the order of the file.
 	Have []string
@@ -76,7 +76,11 @@ func (e *MissingColumnError) Error() string {
 	if e.Role == "from-state" || e.Role == "where" || e.Role == "meta" || e.Role == "data" {
 		use = "--" + e.Role
 	}
-	text := fmt.Sprintf("%sno column %q for %s; %s: name the right one with --%s", place(e.File, e.Line), e.Column, use, have, e.Role)
+	missing := fmt.Sprintf("no column %q for %s", e.Column, use)
+	if e.Column == "" {
+		missing = "found no column for " + use
+	}
+	text := fmt.Sprintf("%s%s; %s: name the right one with --%s", place(e.File, e.Line), missing, have, e.Role)
 	if e.Advice != "" {
 		text += "; " + e.Advice
 	}

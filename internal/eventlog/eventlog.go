@@ -203,7 +203,7 @@ type Log struct {
 	// types has those of the declared fields.
 	types    map[string]typesv1.DataType
 	notation notation
-	latest   time.Time
+	span     span
 }
 
 // source reads one format. run yields cases until yield returns false or there are no
@@ -217,19 +217,10 @@ type source interface {
 	wantMeta(Meta) bool
 }
 
-// Latest returns the latest time of the events that were read so far, selected or not; zero if there is none.
-func (l *Log) Latest() time.Time { return l.latest }
-
 // Streamed reports whether Cases may yield a case before it has read the whole log.
 func (l *Log) Streamed() bool {
 	_, is := l.src.(*xesSource)
 	return is
-}
-
-func (l *Log) sawTime(t time.Time) {
-	if t.After(l.latest) {
-		l.latest = t
-	}
 }
 
 // Columns returns the columns that are read, with the defaults filled in. Several columns of the case are joined by a

@@ -159,7 +159,7 @@ func TestReadErrors(t *testing.T) {
 		{"packed empty", gz(""), "l.csv.gz", Options{}, "l.csv.gz: is empty", ""},
 		{"header only", head, "l.csv", Options{Columns: short}, "l.csv: has a header but no events", ""},
 		{"missing column", "x,y\n1,2\n", "l.csv", Options{Columns: short}, `l.csv:1: no column "c" for the case; there are "x", "y"`, "--case"},
-		{"missing default", head, "l.csv", Options{Columns: Columns{Case: "c"}}, `l.csv:1: no column "concept:name" for the activity`, `"c", "a", "t"`},
+		{"missing default", head, "l.csv", Options{Columns: Columns{Case: "c"}}, `l.csv:1: found no column for the activity`, `"c", "a", "t"`},
 		{"missing state", head, "l.csv", Options{Columns: Columns{Case: "c", Activity: "a", Timestamp: "t", State: "st"}}, `l.csv:1: no column "st" for the state`, ""},
 		{"column twice", "c,a,t,a\n", "l.csv", Options{Columns: short}, `l.csv:1: the column "a" appears twice`, ""},
 		{"ragged", head + "1,A,2024-01-01\n1,A\n", "l.csv", Options{Columns: short}, "l.csv:3: the record does not have the 3 fields", "delimiter"},

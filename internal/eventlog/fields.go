@@ -40,10 +40,32 @@ func (l *Log) Declare(fields []Field) {
 // it, but the prefix "case:" is not expected there.
 func (s *tableSource) optional(name string) int {
 	at := column(s.header, name)
-	if at < 0 && s.json != nil && !strings.HasPrefix(name, "case:") {
-		return s.expect("", name)
+	if at >= 0 || s.json == nil || strings.HasPrefix(name, "case:") {
+		return at
 	}
-	return at
+	if paths := s.pathsTo(name); len(paths) == 1 {
+		s.log.notes.say("reading the field %q from %q; --data and --meta name other columns", name, paths[0])
+		return column(s.header, paths[0])
+	}
+	return s.expect("", name)
+}
+
+// pathsTo returns the columns of JSON whose paths end in a name.
+func (s *tableSource) pathsTo(name string) (paths []string) {
+	for _, path := range s.header {
+		if strings.HasSuffix(strings.ToLower(path), "."+strings.ToLower(name)) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// PathsTo returns the columns of JSON whose paths end in the name of a field. Declare reads such a column if it is the only one.
+func (l *Log) PathsTo(field string) []string {
+	if s, ok := l.src.(*tableSource); ok && s.json != nil {
+		return s.pathsTo(field)
+	}
+	return nil
 }
 
 func (s *tableSource) wantData(m Meta) {

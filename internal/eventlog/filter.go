@@ -2,6 +2,8 @@ package eventlog
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -54,6 +56,37 @@ func (p *period) filter(l *Log, yield func(Case) bool) func(Case) bool {
 		l.counts.pass(NotSelected, c.size(), 0)
 		return true
 	}
+}
+
+// CheckSelection returns an error that wraps ErrEmpty if the options have left out every event. Call it after Cases has been read.
+func (l *Log) CheckSelection() error {
+	if l.counts.Used > 0 {
+		return nil
+	}
+	p := period{skip: l.opts.SkipCases, max: l.opts.MaxCases}
+	if l.period != nil {
+		p = *l.period
+	}
+	var flags []string
+	for _, option := range []struct {
+		flag  string
+		given bool
+	}{
+		{"--from", !p.from.IsZero()}, {"--to", !p.to.IsZero()}, {"--skip-cases", p.skip > 0}, {"--max-cases", p.max > 0},
+		{"--where", len(l.opts.Where) > 0}, {"--lifecycle", slices.ContainsFunc(l.counts.Passed, func(p Passed) bool { return p.Reason == ByLifecycle })},
+	} {
+		if option.given {
+			flags = append(flags, option.flag)
+		}
+	}
+	if len(flags) == 0 {
+		return nil
+	}
+	hint := ""
+	if !l.Latest().IsZero() && !(p.from.IsZero() && p.to.IsZero()) {
+		hint = fmt.Sprintf("a case counts by its beginning, and the events are from %s to %s", l.Earliest().Format(time.RFC3339), l.Latest().Format(time.RFC3339))
+	}
+	return l.fail(0, ErrEmpty, "has no event that fits "+strings.Join(flags, " and "), hint)
 }
 
 // begins returns the time at which the case began, or zero if it has no times.

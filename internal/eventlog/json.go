@@ -30,9 +30,10 @@ var (
 
 // jsonTable reads JSON Lines or a JSON array as a table. Each value that is no object is a column, named by its dotted path.
 type jsonTable struct {
-	log *Log
-	in  *gapReader
-	r   *jsonrecords.Reader
+	log  *Log
+	in   *gapReader
+	psql *psqlWatch
+	r    *jsonrecords.Reader
 	// columns has the position of each path. The first records had the first sampled of them.
 	columns map[string]int
 	sampled int
@@ -59,7 +60,8 @@ func (g *gapReader) Read(p []byte) (int, error) {
 // newJSONSource reads the first records.
 func newJSONSource(l *Log, in io.Reader) (*tableSource, error) {
 	l.counts.Unit = "record"
-	t := &jsonTable{log: l, in: &gapReader{countingReader{r: in}}, columns: make(map[string]int)}
+	psql := &psqlWatch{r: in}
+	t := &jsonTable{log: l, psql: psql, in: &gapReader{countingReader{r: psql}}, columns: make(map[string]int)}
 	t.r = jsonrecords.NewReader(t.in, jsonrecords.Options{MaxBytes: maxToken})
 	s := emptyTableSource(l, t)
 	s.json = t
@@ -153,12 +155,17 @@ func (t *jsonTable) read() (jsonrecords.Record, error) {
 		l.counts.Read++
 		l.counts.pass(Bad, 1, r.Line)
 		l.noteBad(r.Line)
+		if hint := t.psql.hint(); hint != "" {
+			l.notes.say("events may be missing, since %s", hint)
+		}
 	}
 }
 
 // hint says how to get past a record that cannot be read.
 func (t *jsonTable) hint(bad *jsonrecords.Error) string {
 	switch {
+	case t.psql.hint() != "":
+		return t.psql.hint()
 	case t.log.counts.Read == 0 && t.r.Offset() > maxToken:
 		return "a record is one event; if the events are a list within it, jq takes them out, as in: jq -c '.events[]'"
 	case bad.Fatal:

@@ -114,6 +114,9 @@ func (s *tableSource) missingColumn(role, name string) *MissingColumnError {
 	if s.json != nil {
 		have = have[:s.json.sampled]
 	}
+	if given := s.log.opts.Columns; name == DefaultCase && given.Case == "" || name == DefaultActivity && given.Activity == "" || name == DefaultTimestamp && given.Timestamp == "" {
+		name = ""
+	}
 	return &MissingColumnError{File: s.log.name, Line: s.headerLine, Role: role, Column: name, Have: have, Maybe: s.maybe[role], Advice: s.advice(role)}
 }
 

@@ -140,7 +140,7 @@ func format(given Format, base string, head []byte) Format {
 		return given
 	case bytes.HasPrefix(begin, []byte("<?xml")), bytes.HasPrefix(begin, []byte("<log")):
 		return XES
-	case jsonBegin.Match(begin), strings.HasSuffix(base, ".json"), strings.HasSuffix(base, ".jsonl"), strings.HasSuffix(base, ".ndjson"):
+	case jsonBegin.Match(begin), psqlTable.Match(head), strings.HasSuffix(base, ".json"), strings.HasSuffix(base, ".jsonl"), strings.HasSuffix(base, ".ndjson"):
 		return JSON
 	case strings.HasSuffix(base, ".xes") || strings.HasSuffix(base, ".xml"):
 		return XES

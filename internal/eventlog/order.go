@@ -68,6 +68,7 @@ func (s *tableSource) sortByCase(form forms) (*byCase, error) {
 	var twice repeatedHour
 	s.settleTimes(form, &twice)
 	s.dropZeroTimes()
+	s.aside.addTo(&s.log.span, form)
 	const first, last = -62135596800, 253402300800 // the years 1 to 9999
 	var missing tallied
 	for i := range s.events.n {
@@ -78,7 +79,7 @@ func (s *tableSource) sortByCase(form forms) (*byCase, error) {
 		if !e.missing() && (int64(e.clock) < first || int64(e.clock) >= last) && s.cases[e.of].id != "" {
 			return nil, s.log.fail(int(e.line), nil, fmt.Sprintf("%s is outside the years 1 to 9999", s.cols.Timestamp), "")
 		}
-		s.log.sawTime(e.time())
+		s.log.span.see(e.time())
 		b.events[b.ends[e.of]] = i
 		b.ends[e.of]++
 	}

@@ -25,6 +25,9 @@ func (s *tableSource) add(r record) error {
 	}
 	if why != "" {
 		s.log.counts.pass(why, 1, line)
+		if why == ByWhere || why == NoCase || why == NoActivity {
+			s.aside.see(&s.times, s.timestamp(row))
+		}
 		s.idle++
 		return s.log.checkIdle(s.idle, line)
 	}
@@ -185,6 +188,7 @@ func (s *tableSource) addEvent(row []string, line, n int, activity string) error
 	if activity == spec.Initialisation {
 		more := c.more()
 		more.beginAt = at
+		s.aside.see(&s.times, text)
 		more.begin, err = l.begin(line, s.cols, s.key(row), strings.Clone(state), time.Time{}, more.begin)
 		return err
 	}
@@ -193,6 +197,7 @@ func (s *tableSource) addEvent(row []string, line, n int, activity string) error
 	}
 	if s.lifeAt >= 0 && !s.life.keep(e.activity, s.cell(row, s.lifeAt)) {
 		l.counts.pass(ByLifecycle, 1, line)
+		s.aside.see(&s.times, text)
 		return nil
 	}
 	if err := s.keepOthers(row, line); err != nil {

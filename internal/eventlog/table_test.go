@@ -74,7 +74,7 @@ func reorder(cases string) string {
 // What cannot be certain is refused, with the cause.
 func TestSheetsRefused(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
-		{"two columns for the case", "case,case id,activity,time\n1,1,A,2026-03-02\n", `no column "case:concept:name" for the case; there are "case", "case id", "activity", "time", and it may be "case", "case id"`},
+		{"two columns for the case", "case,case id,activity,time\n1,1,A,2026-03-02\n", `found no column for the case; there are "case", "case id", "activity", "time", and it may be "case", "case id"`},
 		{"two times of day", "case,activity,Date,Start time,End time\n1,A,2026-03-02,09:00,10:00\n", `log.csv:1: "Date" has no time of day, and "Start time", "End time" may have it; --timestamp "Date" --timestamp "Start time" reads both`},
 		{"two times", "case,activity,start,end\n1,A,2026-03-02,2026-03-03\n", `and it may be "start", "end": name the right one with --timestamp`},
 		{"no activity", "case,time\n1,2026-03-02\n", `for the activity`},
@@ -82,7 +82,7 @@ func TestSheetsRefused(t *testing.T) {
 		{"a column for each activity", "order_id,ordered_at,paid_at\n7,2026-03-02,2026-03-03\n8,2026-03-02,\n", "write a line for each event instead"},
 		{"columns of a fixed width", "case id  activity  time\n7  order  2026-03-02\n", "name the character between them with --delimiter"},
 		{"two identifiers", "event_id,user_id,event,ts\n1,ann,login,1772442300\n2,ann,buy,1772442400\n", `it may be "event_id", "user_id"`},
-		{"the number of the row", "id,event,ts\n1,login,1772442300\n2,buy,1772442400\n", `no column "case:concept:name" for the case`},
+		{"the number of the row", "id,event,ts\n1,login,1772442300\n2,buy,1772442400\n", `found no column for the case`},
 		{"an unquoted decimal comma", "case,activity,time\n1,A,2026-03-02 10:00:00,5\n", "does not have the 3 fields"},
 		{"cut off", "case,activity,time\n1,A,2026-03-02\n1,B", "log.csv:3: the record does not have the 3 fields"},
 		{"the case only once for each group", "case,activity,time\n1,A,2026-03-02\n,B,2026-03-03\n", "log.csv:3: case is empty"},

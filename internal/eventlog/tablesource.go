@@ -36,6 +36,7 @@ type tableSource struct {
 	// otherCases are unread columns that could have the case.
 	otherCases []string
 	times      timeColumn
+	aside      asideTimes
 	// rivals are the other columns that could have the times. The first one is the chosen column.
 	rivals []rival
 	// These are the positions of the columns in a record, or -1. more has those of Options.MoreActivity, and moreCase those
@@ -128,7 +129,7 @@ func newTableSource(l *Log, t table) (*tableSource, error) {
 	if above > 0 {
 		l.notes.say("%s above the header in line %d passed over", plural(above, "row was", "rows were"), s.sample[at].line)
 	}
-	s.header, s.width, s.headerLine = rows[at], len(rows[at]), s.sample[at].line
+	s.header, s.width, s.headerLine = unpadded(rows[at]), len(rows[at]), s.sample[at].line
 	for len(s.header) > 1 && strings.TrimSpace(s.header[len(s.header)-1]) == "" {
 		s.header = s.header[:len(s.header)-1]
 	}
@@ -139,6 +140,20 @@ func newTableSource(l *Log, t table) (*tableSource, error) {
 	l.counts.pass(Header, at, s.sample[0].line)
 	s.sample = s.sample[at:]
 	return s, s.locate()
+}
+
+// unpadded returns the names of a header without the blanks around them, unless only those tell two columns apart.
+func unpadded(header []string) []string {
+	names, uses := slices.Clone(header), map[string]int{}
+	for _, name := range header {
+		uses[strings.TrimSpace(name)]++
+	}
+	for i, name := range header {
+		if name = strings.TrimSpace(name); uses[name] == 1 {
+			names[i] = name
+		}
+	}
+	return names
 }
 
 func plural(n int, one, many string) string {

@@ -151,6 +151,11 @@ func (x *xesEvents) keep(line int) error {
 	}
 	if !x.fits() {
 		l.counts.pass(ByWhere, 1, line)
+		value, _ := x.values.bytes(x.timeAt)
+		clock := x.clock // an event that is left out has no say in how the others are read
+		if t, err := clock.parse(string(value)); err == nil && !isEndOfTime(t.Unix()) {
+			l.span.see(t)
+		}
 		return nil
 	}
 	activity, absent := x.activity.of(&x.values)
@@ -251,7 +256,7 @@ func (x *xesEvents) setTime(e *xesEvent) error {
 	if err != nil {
 		return x.log.fail(int(e.line), err, x.cols.Timestamp, "")
 	}
-	x.log.sawTime(t)
+	x.log.span.see(t)
 	x.zones.see(x.clock.last, int(e.line))
 	e.sec, e.nsec = t.Unix(), uint32(t.Nanosecond())+1
 	return nil

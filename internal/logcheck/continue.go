@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/eventlog"
@@ -65,9 +66,9 @@ func (p *Plan) fits(h History) bool {
 	}
 	for i := range p.Steps {
 		switch stored := h.At(p.Seq(i)); {
-		case stored != nil && !p.is(i, stored):
+		case stored != nil && !p.is(i, stored, sameText):
 			return false
-		case p.Seq(i) > h.Last().GetSeq() && slices.ContainsFunc(before, func(s *spexv1.Step) bool { return p.is(i, s) }):
+		case p.Seq(i) > h.Last().GetSeq() && slices.ContainsFunc(before, func(s *spexv1.Step) bool { return p.is(i, s, sameValue) }):
 			return false
 		}
 	}
@@ -76,10 +77,23 @@ func (p *Plan) fits(h History) bool {
 	return next.GetEventTime() == nil || !p.Events[len(p.Events)-1].Time.After(timeOf(next))
 }
 
-// is reports whether the i-th step of a plan is a stored one.
-func (p *Plan) is(i int, stored *spexv1.Step) bool {
+// is reports whether the i-th step of a plan is a stored one. same compares the values of their data.
+func (p *Plan) is(i int, stored *spexv1.Step, same func(a, b string) bool) bool {
 	s := p.Steps[i]
 	return (s.From != "") == (stored.GetKind() == typesv1.StepKind_STEP_KIND_MISSED) &&
 		cmp.Or(s.Action, stored.GetAction()) == stored.GetAction() && cmp.Or(s.To, stored.GetState()) == stored.GetState() &&
-		nanos(p.EventOf(i).Time) == nanos(timeOf(stored)) && maps.Equal(p.Data(i).Map(), stored.GetData())
+		nanos(p.EventOf(i).Time) == nanos(timeOf(stored)) && maps.EqualFunc(p.Data(i).Map(), stored.GetData(), same)
+}
+
+func sameText(a, b string) bool { return a == b }
+
+// sameValue also takes 10 and 10.00 for the same: an export in another format does not make an event a new one.
+func sameValue(a, b string) bool {
+	short := func(text string) string {
+		if !strings.Contains(text, ".") {
+			return text
+		}
+		return strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
+	}
+	return short(a) == short(b)
 }

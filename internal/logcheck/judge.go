@@ -63,6 +63,7 @@ func (e *Events) add(o Events) {
 // Result is what was found in one case.
 type Result struct {
 	Events   Events
+	Repeats  Repeats
 	Adopted  bool
 	Findings []Finding
 	// Early is set if the first event is forbidden, although the specification has it elsewhere.
@@ -111,7 +112,8 @@ func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
 	if stored > 0 {
 		reached = p.Reached(stored - 1)
 	}
-	res.Events.OK = int64(reached) - res.Events.New - res.Events.Unclear - res.Events.Forbidden
+	res.Repeats = j.reading.Repeats(&p, reached)
+	res.Events.OK = int64(reached) - res.Repeats.Count - res.Events.New - res.Events.Unclear - res.Events.Forbidden
 	res.Events.Refused = int64(len(c.Events) - reached)
 	if refusal != "" {
 		f := p.finding(uint64(stored) + 1)

@@ -23,6 +23,8 @@ type names struct {
 	forks map[string]*typesv1.Transition
 	// joined has the pairs of states between which there is a transition.
 	joined map[[2]string]bool
+	// ofEvent has the fields that rules read from steps.
+	ofEvent map[string]bool
 }
 
 func namesOf(def *typesv1.Specification) *names {
@@ -30,6 +32,7 @@ func namesOf(def *typesv1.Specification) *names {
 		def: def, table: lookup.New(def), initial: def.GetInitialState(), learned: !lookup.Judges(def), discovered: true,
 		byAction: map[string][]*typesv1.Transition{}, forks: map[string]*typesv1.Transition{}, joined: map[[2]string]bool{},
 	}
+	_, n.ofEvent = fieldsOfRules(def)
 	for _, t := range def.GetTransitions() {
 		n.joined[[2]string{t.GetFrom(), t.GetTo()}] = true
 		n.reentered = n.reentered || t.GetTo() == n.initial
@@ -77,9 +80,9 @@ func HasDeadlines(def *typesv1.Specification) bool {
 	return HasTimeouts(def) || slices.ContainsFunc(def.GetRules(), func(r *typesv1.Rule) bool { return len(r.GetExpect()) > 0 })
 }
 
-// Fields returns the fields of a compiled specification, and where its rules look for them.
-func Fields(def *typesv1.Specification) (fields []eventlog.Field) {
-	ofCase, ofEvent := map[string]bool{}, map[string]bool{}
+// fieldsOfRules returns the fields that the rules of a compiled specification read from metadata, and from steps.
+func fieldsOfRules(def *typesv1.Specification) (ofCase, ofEvent map[string]bool) {
+	ofCase, ofEvent = map[string]bool{}, map[string]bool{}
 	for _, r := range def.GetRules() {
 		for _, in := range r.GetProgram() {
 			if in.GetOp() == "meta" {
@@ -92,6 +95,12 @@ func Fields(def *typesv1.Specification) (fields []eventlog.Field) {
 			ofEvent[name] = true
 		}
 	}
+	return ofCase, ofEvent
+}
+
+// Fields returns the fields of a compiled specification, and where its rules look for them.
+func Fields(def *typesv1.Specification) (fields []eventlog.Field) {
+	ofCase, ofEvent := fieldsOfRules(def)
 	for _, f := range def.GetData() {
 		name := f.GetName()
 		fields = append(fields, eventlog.Field{Name: name, Type: f.GetType(), OfCase: ofCase[name], OfEvent: ofEvent[name] || !ofCase[name]})

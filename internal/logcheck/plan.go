@@ -55,7 +55,7 @@ func (p *Plan) Data(i int) rules.Data {
 // Counts reports whether the conformance of the i-th step is that of its event. The first of two steps is forbidden, and so counts.
 func (p *Plan) Counts(i int) bool { return i == 0 || p.Steps[i-1].Event != p.Steps[i].Event }
 
-// Reached returns how many events are done with once n steps are stored. Those among them without a step are ok.
+// Reached returns how many events are done with once n steps are stored. Those among them without a step are ok, or Repeats.
 func (p *Plan) Reached(n int) int {
 	switch {
 	case n == len(p.Steps):

@@ -76,7 +76,8 @@ func NewReading(def *typesv1.Specification, log *eventlog.Log, opts Options) (*R
 	return r, nil
 }
 
-// Cases yields the cases of the log. The first ones decide the mode, so an *UncertainError comes before any case.
+// Cases yields the cases of the log. The first ones decide the mode, so an *UncertainError comes before any case. Options that
+// leave out every event are an error.
 func (r *Reading) Cases() iter.Seq2[eventlog.Case, error] {
 	return func(yield func(eventlog.Case, error) bool) {
 		var first []eventlog.Case
@@ -96,11 +97,13 @@ func (r *Reading) Cases() iter.Seq2[eventlog.Case, error] {
 				if max(len(first), len(sample)) >= sampleEvents && !flush() {
 					return
 				}
-			} else if len(first) > 0 && !flush() || !yield(c, err) {
+			} else if len(first) > 0 && !flush() || !yield(c, err) || err != nil {
 				return
 			}
 		}
-		if len(first) > 0 {
+		if err := r.log.CheckSelection(); err != nil {
+			yield(eventlog.Case{}, err)
+		} else if len(first) > 0 {
 			flush()
 		}
 	}

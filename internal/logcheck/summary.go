@@ -26,8 +26,9 @@ type Summary struct {
 	// Adopted counts the cases that began before the log, and Early those with Result.Early.
 	Adopted, Early int64
 	// Tied counts the cases with a deviation that depends on the order of equal times.
-	Tied   int64
-	Events Events
+	Tied    int64
+	Events  Events
+	Repeats Repeats
 	// Findings counts them by kind, also those in no group.
 	Findings map[Kind]int64
 	// Groups has deviations first, and then the most frequent. Ungrouped counts the findings beyond maxGroups.
@@ -87,6 +88,7 @@ func (res *Result) Tied() bool {
 func (s *Summary) add(res *Result) {
 	s.Cases++
 	s.Events.add(res.Events)
+	s.Repeats.Add(res.Repeats)
 	s.Adopted, s.Early, s.Tied = s.Adopted+oneIf(res.Adopted), s.Early+oneIf(res.Early), s.Tied+oneIf(res.Tied())
 	switch {
 	case deviations(res.Findings) > 0:

@@ -165,6 +165,13 @@ func (f *Flags) Open(a *cli.App, path string) (*eventlog.Log, error) {
 	return eventlog.Open(path, opts)
 }
 
+// AllCases returns the flags without those that skip cases or end the reading early.
+func (f *Flags) AllCases() *Flags {
+	all := *f
+	all.skipCases, all.maxCases = 0, 0
+	return &all
+}
+
 // setTimes sets the options for the timestamps.
 func (f *Flags) setTimes(opts *eventlog.Options) (err error) {
 	switch len(f.timestamps) {

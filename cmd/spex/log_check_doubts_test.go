@@ -1,0 +1,68 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+)
+
+// Where a log could be misread, log check and replay say so in the same words.
+func TestDoubtsAboutLogs(t *testing.T) {
+	sh := presentSession(t).sh
+	root := session{t, sh}
+	root.write("loan.yaml", "name: loan\n"+loanSpecs[""]+`  - [funded, remind, funded]
+data: {fee: number}
+timeouts: {review: 10h}
+rules: [{name: cheap, action: submit, require: data.fee < 9}]
+`)
+	root.says("spec apply loan.yaml", 0)
+	const (
+		waits  = "case,activity,time,fee|a,submit,@1,1|b,submit,@30,1"
+		object = `{"at":"@1","loan":{"case":"a","event":"submit",`
+	)
+	event := func(id, at string) string {
+		return `<trace><string key="concept:name" value="` + id + `"/><event><string key="concept:name" value="submit"/><string key="desk" value="` + id +
+			`"/><date key="time:timestamp" value="` + at + `"/></event></trace>`
+	}
+	traces := "<log>" + event("a", "@1") + event("b", "@30") + "</log>"
+	for _, c := range []struct {
+		name, log, flags string
+		status           int
+		want             []string
+	}{
+		{"a harmless repeat", "case,status,time,fee|a,draft,@1,|a,review,@2,1|a,review,@3,", "-o json", 0, []string{`"repeated_states": 1`, `"events": 2`, `"ok": 2`, `"pending": 0`, "!no step"}},
+		{"a repeat with data", "case,status,time,fee|a,review,@2,1|a,review,@3,20", "", 0, []string{"repeated state", `line 3, where no rule sees its value for "fee"`, "--activity"}},
+		{"a repeat that is a transition", "case,old_status,new_status,time|a,funded,funded,@1|a,funded,funded,@2", "", 0, []string{`2 rows, first in line 2, where a transition leads from "funded" to itself`}},
+		{"the end with --where", waits + "|c,submit,soon,1|c,submit,9999-12-31,1", "--where case=a", 1, []string{"until 2015-03-02 06:00"}},
+		{"the end with the day first", "case,activity,time,fee|a,submit,13/01/2015 10:00,1|b,submit,02/03/2015 10:00,1", "--where case=a", 1, []string{"until 2015-03-02 10:00"}},
+		{"the end in a row without a case", "case,activity,time,fee|a,submit,@1,1|-,ping,@30,", "", 1, []string{"until 2015-03-02 06:00"}},
+		{"the end of XES with --where", traces, "--where desk=a", 1, []string{"until 2015-03-02 06:00"}},
+		{"the end of XES with --max-cases", traces, "--max-cases 1", 1, []string{"until 2015-03-02 06:00"}},
+		{"nothing from then on", waits, "--from 2016-01-01", cli.ExitFailed, []string{"no event that fits --from", "to 2015-03-02T06", "!pipe"}},
+		{"all cases skipped", traces, "--skip-cases 2", cli.ExitFailed, []string{"no event that fits --skip-cases"}},
+		{"until before the log", waits, "--until 2014-03-02", cli.ExitUsage, []string{"before the first event of the log, at 2015-03-01 01:00"}},
+		{"until within the log", waits, "--until 2015-03-01T05:00Z", 0, []string{"until 2015-03-01 05:00", "events after --until, up to 2015-03-02 06:00"}},
+		{"a nested field", object + `"fee":20}}`, "", 1, []string{`the field "fee" from "loan.fee"`, "20 < 9"}},
+		{"two nested fields", object + `"fee":20},"bank":{"fee":1}}`, "", 0, []string{`"loan.fee" or "bank.fee"`}},
+		{"JSON from copy", object + `"note":"a 3\\" nail"}}`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
+		{"JSON from copy, skipped", object + `"fee":1}}|` + object + `"note":"\\"x\\""}}`, "--skip-bad-lines", 0, []string{"events may be missing", "psql -At"}},
+		{"JSON below a header", " j |-----| " + object + `"fee":1}}|(1 row)`, "", cli.ExitFailed, []string{"psql -At", "!--skip-bad-lines"}},
+		{"other bad JSON", object + `"path":"C:\\"}}|{oops}`, "", cli.ExitFailed, []string{"--skip-bad-lines", "!psql"}},
+		{"no usual name for the case", "case,case id,action|1,1,submit", "", cli.ExitFailed, []string{"found no column for the case", "!concept:name"}},
+		{"padded names", " loan_id  ; action  ; at   ;fee|a;submit;@1;1", "", 0, []string{`the case from "loan_id", the activity from "action"`}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := session{t, sh}
+			s.write("export", logText(c.log))
+			s.says("log check export loan.yaml "+c.flags, c.status, c.want...)
+			s.says("replay export --spec loan --concurrency 1 --fail-on-deviation --prefix "+strings.ReplaceAll(c.name, " ", "_")+" "+c.flags, c.status, c.want...)
+		})
+	}
+	const replay = "replay export --spec loan --concurrency 1 --continue"
+	root.write("export", logText(waits))
+	root.says(replay, 0)
+	root.write("export", logText("case,activity,time,fee|b,submit,@30,1.0"))
+	root.says(replay, cli.ExitFailed, `line 2 has "submit"`, `with "1.0" for "fee", and the stored step has "1"`)
+	root.says("log check export loan.yaml --draw loan.PNG", cli.ExitUsage, "only SVG", "loan.svg")
+}
