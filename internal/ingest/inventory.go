@@ -25,9 +25,23 @@ func (p sink) Known(ctx context.Context) (known bool, err error) {
 // Sweep implements source.Inventory.
 func (p sink) Sweep(ctx context.Context, gone source.Gone) (n int, err error) {
 	specs, where := p.Mapping.Swept(gone)
+	spared := map[string]bool{}
+	defer func() {
+		switch {
+		case len(spared) == 0:
+		case p.skipped.has("", gone):
+			p.Log.Warn("no instance counts as deleted, since rows were skipped whose ids are not known", "kept", len(spared))
+		default:
+			p.Log.Warn("instances stay as they were, since their rows exist but were skipped", "kept", len(spared))
+		}
+	}()
 	err = p.visit(ctx, specs, where, func(in *spexv1.Instance) (bool, error) {
 		step := p.Mapping.StepOfGone(in, gone)
 		if step == nil {
+			return true, nil
+		}
+		if p.skipped.has(in.Id, gone) || p.skipped.has("", gone) {
+			spared[in.Id] = true
 			return true, nil
 		}
 		if err := p.wait(ctx, p.queue.hasRoom); err != nil {
@@ -42,6 +56,17 @@ func (p sink) Sweep(ctx context.Context, gone source.Gone) (n int, err error) {
 		return n, err
 	}
 	return n, p.Flush(ctx)
+}
+
+// Tally implements source.Inventory.
+func (p sink) Tally() (stored, skipped int64) {
+	p.count(func(c *Counts) {
+		for _, n := range c.Effects {
+			stored += n
+		}
+		skipped = c.Bad + c.Refused
+	})
+	return stored, skipped
 }
 
 // visit calls f with the instances of some specifications until it returns false. All steps so far are stored

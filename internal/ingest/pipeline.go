@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -53,6 +54,9 @@ type Pipeline struct {
 	queue  *queue
 	// clusterID is known before the source begins to read.
 	clusterID string
+	// recognised is when the cluster last had that id.
+	recognised atomic.Pointer[time.Time]
+	skipped    skipped
 	// fail ends the run.
 	fail   context.CancelCauseFunc
 	failed context.Context
@@ -95,6 +99,25 @@ func New(o Options) (*Pipeline, error) {
 
 // Run ingests until the input or ctx ends. Both are no error if every step that was read is stored. It may be called once.
 func (p *Pipeline) Run(ctx context.Context) error {
+	for {
+		err := p.run(ctx)
+		if !errors.Is(err, errOtherCluster) {
+			return err
+		}
+		resyncer, ok := p.source.(source.Resyncer)
+		if !ok {
+			return p.readAgain()
+		}
+		p.Log.Warn(err.Error() + ": all rows will be read again. If this program ends before that begins, run 'spex ingest drop-slot'")
+		resyncer.Resync()
+		dropped := p.Counts().Waiting
+		p.queue = newQueue()
+		p.count(func(c *Counts) { c.Steps, p.waits = c.Steps-dropped, [lanes + 1]string{} })
+	}
+}
+
+// run ingests into one cluster.
+func (p *Pipeline) run(ctx context.Context) error {
 	// The sink outlives ctx, so that what is read can still be stored and confirmed.
 	p.failed, p.fail = context.WithCancelCause(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
@@ -117,6 +140,7 @@ func (p *Pipeline) Run(ctx context.Context) error {
 		if err := p.awaitCluster(reading); err != nil || reading.Err() != nil {
 			return err
 		}
+		running.Go(func() { p.watchCluster(p.failed) })
 		for i := range lanes {
 			running.Go(func() { p.send(p.failed, i) })
 		}
@@ -131,6 +155,8 @@ func (p *Pipeline) Run(ctx context.Context) error {
 	flushed := sink{p}.Flush(p.failed)
 	p.warnOfUnused()
 	switch cause := context.Cause(p.failed); {
+	case cause == errOtherCluster:
+		return cause
 	case err != nil && !errors.Is(err, errGaveUp):
 		return err
 	case cause != nil && cause != errGaveUp:
@@ -155,11 +181,14 @@ func (p sink) Put(ctx context.Context, r source.Record) error {
 	defer p.mapMu.Unlock()
 	steps, err := p.mapper.Map(&r)
 	p.countRecord(len(steps), err)
+	if ids := p.mapper.Missed(&r); len(ids) > 0 {
+		p.skipped.add(r.Position, ids...)
+	}
 	if err != nil {
 		if hint := p.mapper.Hint(err); hint != "" {
 			err = fmt.Errorf("%w (%s)", err, hint)
 		}
-		return p.badRecord(r.Place, err)
+		return p.badRecord(mapping.PlaceOf(&r), err)
 	}
 	if p.Look == nil {
 		p.queue.add(steps, &r)
@@ -205,7 +234,7 @@ func (p *Pipeline) wait(ctx context.Context, condition func() (holds bool, chang
 }
 
 // badRecord logs a record that is skipped, or returns the error that stops the run.
-func (p *Pipeline) badRecord(at source.Place, why error) error {
+func (p *Pipeline) badRecord(at string, why error) error {
 	if p.Mapping.StopOnBadRecord {
 		return fmt.Errorf("%s: %w; stopped by on_bad_record: stop", at, why)
 	}
@@ -215,7 +244,7 @@ func (p *Pipeline) badRecord(at source.Place, why error) error {
 		p.unlogged++
 		return nil
 	}
-	args := []any{"place", at.String(), "error", why}
+	args := []any{"place", at, "error", why}
 	if p.unlogged > 0 {
 		args, p.unlogged = append(args, "not_logged_before", p.unlogged), 0
 	}

@@ -41,6 +41,8 @@ type rig struct {
 	// fails decides about each step. noSpec makes the specification missing.
 	fails  func(*spexv1.TransitionRequest) typesv1.Reason
 	noSpec bool
+	// id is that of the cluster.
+	id string
 	// stored has the offsets of each instance.
 	stored map[string][]uint64
 }
@@ -104,7 +106,10 @@ func (r *rig) logged(text string) (n int) {
 	return n
 }
 
-func (r *rig) Version(context.Context) (*spexv1.GetVersionResponse, error) { return nil, nil }
+func (r *rig) Version(context.Context) (v *spexv1.GetVersionResponse, _ error) {
+	r.with(func() { v = &spexv1.GetVersionResponse{ClusterId: r.id} })
+	return v, nil
+}
 
 func (r *rig) GetSpecification(context.Context, string, uint64) (_ *typesv1.Specification, _ uint64, err error) {
 	r.with(func() {
@@ -301,7 +306,48 @@ func TestOutageOfTheSourceIsShown(t *testing.T) {
 			t.Errorf("%+v: %q", c.status, r.Ready())
 		}
 	}
-	if r.logged("waiting for the source") != 1 || r.logged("can be read again") != 1 || r.metric("standby") != 1 {
+	if r.logged("waiting for the source") != 1 || r.logged("can be read again") != 1 || r.metric("standby") != 1 || r.logged("standing by") != 1 {
 		t.Error(r.log.String())
 	}
+}
+
+func TestAnotherClusterGetsNoStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "")
+		r.id = "first"
+		r.failWith(typesv1.Reason_REASON_UNAVAILABLE)
+		r.start(30, true, ofTwenty)
+		pass(5100 * time.Millisecond)
+		r.with(func() { r.id = "restored" })
+		r.failWith(0)
+		if err := <-r.ended; !errors.Is(err, errOtherCluster) || !strings.Contains(err.Error(), "start again") || len(r.stored) > 0 || r.confirmed.Load() > 0 {
+			t.Errorf("%v; stored %v", err, r.stored)
+		}
+	})
+}
+
+func TestSkippedEntitiesAreNotGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "")
+		r.fails = func(s *spexv1.TransitionRequest) typesv1.Reason {
+			return map[string]typesv1.Reason{"refused": typesv1.Reason_REASON_LIMIT_EXCEEDED}[s.ToState]
+		}
+		records := []string{`{"id":"early"}`, `{"id":"bad"}`, `{"id":"refused","s":"refused"}`, `{"id":"good","s":"a"}`}
+		r.start(len(records), false, func(i int) string { return records[i] })
+		if err := <-r.ended; err != nil {
+			t.Fatal(err)
+		}
+		gone := source.Gone{Before: []source.Position{{Stream: "s", Offset: 1}}}
+		for id, want := range map[string]bool{"early": false, "bad": true, "refused": true, "good": false, "": false} {
+			if r.skipped.has(id, gone) != want {
+				t.Errorf("%q: want %v", id, want)
+			}
+		}
+		for i := range maxSkipped {
+			r.skipped.add(source.Position{Stream: "s"}, fmt.Sprint(i))
+		}
+		if !r.skipped.has("", gone) || len(r.skipped.last) > maxSkipped {
+			t.Errorf("with %d ids, the dropped ones do not count as unknown", len(r.skipped.last))
+		}
+	})
 }

@@ -28,9 +28,10 @@ type tally struct{ steps, bytes int64 }
 type item struct {
 	step   *spexv1.TransitionRequest
 	place  source.Place
+	at     source.Position
 	before tally
-	// deletion is set if its record is one.
-	deletion bool
+	// deletion is set if its record is one, and row if that has a key.
+	deletion, row bool
 }
 
 // mark is to be called when the first steps steps are done.
@@ -68,7 +69,7 @@ func (q *queue) add(steps []*spexv1.TransitionRequest, r *source.Record) {
 	defer q.mu.Unlock()
 	for _, step := range steps {
 		i := maphash.String(q.seed, step.Id) % lanes
-		if q.lanes[i] = append(q.lanes[i], item{step, r.Place, q.added, r.Kind == source.Delete}); len(q.lanes[i]) == 1 {
+		if q.lanes[i] = append(q.lanes[i], item{step, r.Place, r.Position, q.added, r.Kind == source.Delete, r.Key != nil}); len(q.lanes[i]) == 1 {
 			q.work[i].Set()
 		}
 		q.added.steps++

@@ -56,6 +56,7 @@ func (p *Pipeline) checkCluster(ctx context.Context) error {
 	}
 	v, err := p.Cluster.Version(ctx)
 	p.clusterID = v.GetClusterId()
+	p.recognised.Store(new(time.Now()))
 	return err
 }
 
@@ -87,6 +88,11 @@ func (p *Pipeline) send(ctx context.Context, lane int) {
 
 // attempt sends a batch. It returns the steps that must be sent again, in the memory of batch, and what they wait for.
 func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait error) {
+	if time.Since(*p.recognised.Load()) > 2*recogniseEvery {
+		if err := p.recognise(ctx); err != nil {
+			return batch, err
+		}
+	}
 	steps := make([]*spexv1.TransitionRequest, len(batch))
 	for i := range batch {
 		steps[i] = batch[i].step
@@ -134,8 +140,15 @@ func (p *Pipeline) refused(it item, err error) {
 		p.count(func(c *Counts) { c.Effects[client.EffectSkipped]++ })
 		return
 	}
+	if !it.deletion {
+		p.skipped.add(it.at, it.step.Id)
+	}
 	p.count(func(c *Counts) { c.Refused++ })
-	if err := p.badRecord(it.place, fmt.Errorf("the step is refused: %s", messageOf(err))); err != nil {
+	place := it.place.String()
+	if it.row {
+		place += ", instance " + it.step.Id
+	}
+	if err := p.badRecord(place, fmt.Errorf("the step is refused: %s", messageOf(err))); err != nil {
 		p.fail(err)
 	}
 }

@@ -124,6 +124,9 @@ func (p sink) Report(s source.Status) {
 	case s.Err == nil && before.Err != nil:
 		p.Log.Info("the source can be read again")
 	}
+	if s.Standby && !p.counts.Source.Standby {
+		p.Log.Info("standing by: another copy of this mapping does the work")
+	}
 	p.counts.Source, p.reported = s, true
 }
 

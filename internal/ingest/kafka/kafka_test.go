@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"slices"
+	"reflect"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -38,7 +38,7 @@ func TestCommitsOnlyWhatIsStored(t *testing.T) {
 	}
 
 	second := consume(t, b.config())
-	if again := second.awaitOffsets(2, 3, 4); !slices.Equal(again, records[2:]) {
+	if again := second.awaitOffsets(2, 3, 4); !reflect.DeepEqual(again, records[2:]) {
 		t.Errorf("read again as\n%v, first as\n%v", again, records[2:])
 	}
 	if second.stop(); b.committed() != 5 {

@@ -5,9 +5,11 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // readsChange finds the conditions that may hold for the change of a row, and not for the row itself.
@@ -67,4 +69,32 @@ func (m *Mapping) StepOfGone(in *spexv1.Instance, gone source.Gone) *spexv1.Tran
 		step.Action, step.ToState = m.OnDelete.Action, m.OnDelete.State
 	}
 	return step
+}
+
+// Missed returns the instances that the record of the last call of Map shows to exist, but has no step for: because it
+// is bad, or because it is a row after a gap and a when lacks a field. An id that a bad record lacks is "".
+func (p *Mapper) Missed(r *source.Record) (ids []string) {
+	switch {
+	case r.Kind == source.Delete || r.Kind == source.Snapshot: // nothing is swept after a snapshot
+		return nil
+	case r.Err != nil:
+		return []string{""}
+	case p.err == nil && r.Kind != source.Resync:
+		return nil
+	}
+	for _, s := range p.m.Steps {
+		holds, err := true, error(nil)
+		if s.when != nil {
+			holds, err = s.when.Holds(&p.record)
+		}
+		if err == nil && (!holds || p.err == nil) {
+			continue
+		}
+		if id, noID := s.id.Text(&p.record); noID == nil && spec.CheckIdentifier("", id) == nil {
+			ids = append(ids, id)
+		} else if p.err != nil && !expr.IsMissing(err) {
+			ids = append(ids, "")
+		}
+	}
+	return ids
 }

@@ -188,3 +188,18 @@ func (p *Mapper) requestID(event string) string {
 	}
 	return fmt.Sprintf("%s#%x", p.m.Name, sha256.Sum256([]byte(event)))
 }
+
+// PlaceOf returns where a record is, with the key of its row.
+func PlaceOf(r *source.Record) string {
+	side := "after"
+	if r.Kind == source.Delete {
+		side = "before"
+	}
+	place := r.Place.String()
+	for _, column := range r.Key {
+		if value := jsonrecords.Value(r.JSON).Get(jsonrecords.PathOf(side, column)); value != "" {
+			place += fmt.Sprintf(", %s=%.80s", column, value.Text())
+		}
+	}
+	return place
+}

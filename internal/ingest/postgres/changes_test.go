@@ -5,6 +5,7 @@ package postgres
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -187,7 +188,7 @@ func TestPositionsFollowCommitsAndAreTheSameWhenReadAgain(t *testing.T) {
 	records := f.taken()
 	f.wantText(records[3].JSON, `"id":1,`)
 	for i, r := range records[:4] {
-		if r != records[4+i] || i > 0 && !past(r.Position, records[i-1].Position) {
+		if !reflect.DeepEqual(r, records[4+i]) || i > 0 && !past(r.Position, records[i-1].Position) {
 			t.Errorf("record %d is %+v, and then %+v", i, r, records[4+i])
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -38,6 +39,9 @@ func (f *findings) warn(format string, args ...any) {
 	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
 }
 
+// needsSuperuser finds the statements that the owner of a database may not run.
+var needsSuperuser = regexp.MustCompile(`^(ALTER SYSTEM|ALTER ROLE|GRANT rds_replication) `)
+
 // err lists the problems, and the statements for the owner. It is nil without problems.
 func (f *findings) err(database string) error {
 	if len(f.problems) == 0 {
@@ -52,7 +56,11 @@ func (f *findings) err(database string) error {
 		statements = append(statements, f.publishing...)
 	}
 	if len(statements) > 0 {
-		lines = append(lines, errors.New("have its owner run this, and start again (Spex itself changes nothing there)"))
+		who := "its owner"
+		if slices.ContainsFunc(statements, needsSuperuser.MatchString) {
+			who = "a superuser"
+		}
+		lines = append(lines, fmt.Errorf("have %s run this, and start again (Spex itself changes nothing there)", who))
 	}
 	for _, statement := range statements {
 		lines = append(lines, errors.New("  "+statement))

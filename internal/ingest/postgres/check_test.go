@@ -84,13 +84,16 @@ func TestThePrintedSQLGivesAPlainRoleWhatItNeeds(t *testing.T) {
 	f.url = strings.Replace(f.url, "postgres@", role+":shut-sesame@", 1)
 	wrong := f.failure(f.start())
 	f.wantText(wrong, "password authentication failed", "DATABASE_URL")
+	if !strings.HasPrefix(wrong, "password authentication failed") {
+		t.Errorf("the cause does not come first: %s", wrong)
+	}
 	f.url = strings.Replace(f.url, "shut-", "open%2F", 1)
 	f.url += "&sesame=1"
 	unknown := f.failure(f.start())
 	f.wantText(unknown, "refuses a parameter")
 	f.url = strings.Replace(f.url, "sesame=1", "schema=public", 1)
 	message := f.failure(f.start())
-	f.wantText(message, "may not use replication", "may not use the schema", "may not read", "Row security")
+	f.wantText(message, "may not use replication", "may not use the schema", "may not read", "Row security", "have a superuser run")
 	f.repair(message)
 	f.start()
 	f.settle()
@@ -108,7 +111,7 @@ func TestThePrintedSQLGivesAPlainRoleWhatItNeeds(t *testing.T) {
 func TestChecksOfTheServer(t *testing.T) {
 	f := newFixture(t, ownServer(t, "wal_level=replica", "max_replication_slots=1", "synchronous_standby_names=ANY 1 (a, *)", "synchronous_commit=local"), plainTable)
 	f.config.Tables = []string{"t", "T"}
-	f.wantText(f.failure(f.start()), "ALTER SYSTEM SET wal_level = logical;", "max_replication_slots = 4", "commits could wait for Spex", "There is no table T.")
+	f.wantText(f.failure(f.start()), "ALTER SYSTEM SET wal_level = logical;", "max_replication_slots = 4", "commits could wait for Spex", "There is no table T.", "have a superuser run")
 }
 
 func TestASlotOfAnotherProgramIsLeftAlone(t *testing.T) {

@@ -49,7 +49,11 @@ func (s *reader) connect(ctx context.Context, replication bool) (*pgconn.PgConn,
 	conn, err := pgconn.ConnectConfig(ctx, c)
 	code := codeOf(err)
 	if err != nil { // pgx gives each attempt a line
-		err = errors.New(strings.ReplaceAll(err.Error(), "\n\t", " "))
+		text := strings.ReplaceAll(err.Error(), "\n\t", " ")
+		if refusal, ok := errors.AsType[*pgconn.PgError](err); ok { // it may follow an attempt with TLS that the server lacks
+			text = refusal.Message + " (" + text + ")"
+		}
+		err = errors.New(text)
 	}
 	switch {
 	case code == codeUndefined || code == codeBadSetting:

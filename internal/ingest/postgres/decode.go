@@ -183,7 +183,7 @@ func (d *decoder) resync(ctx context.Context, r *relation, row []byte) error {
 		return nil
 	}
 	return ofSink(ctx, d.sink.Put(ctx, source.Record{
-		JSON: string(r.appendRecord(nil, 'r', nil, row, origin{lsn: d.gapEnd})), Kind: source.Resync,
+		JSON: string(r.appendRecord(nil, 'r', nil, row, origin{lsn: d.gapEnd})), Kind: source.Resync, Key: r.table.Key,
 		Place: d.placeOf(r, d.changes), Position: d.position(r.stream, d.gapEnd, 0),
 	}))
 }
@@ -198,7 +198,7 @@ func (d *decoder) placeOf(r *relation, change uint32) source.Place {
 func (d *decoder) put(ctx context.Context, r *relation, kind source.Kind, change uint32, text []byte) error {
 	d.text = text
 	return ofSink(ctx, d.sink.Put(ctx, source.Record{
-		JSON: string(text), Kind: kind, Place: d.placeOf(r, change), Position: d.position(r.stream, d.commit.lsn, change), Time: d.commit.time,
+		JSON: string(text), Kind: kind, Key: r.table.Key, Place: d.placeOf(r, change), Position: d.position(r.stream, d.commit.lsn, change), Time: d.commit.time,
 	}))
 }
 

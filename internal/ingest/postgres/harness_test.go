@@ -299,6 +299,18 @@ func (s sink) Put(ctx context.Context, r source.Record) error {
 	return nil
 }
 
+// Tally counts the records with the state "bad" as skipped.
+func (s sink) Tally() (stored, skipped int64) {
+	for _, r := range s.taken() {
+		if strings.Contains(r.JSON, `"state":"bad"`) {
+			skipped++
+		} else {
+			stored++
+		}
+	}
+	return stored, skipped
+}
+
 func (s sink) Known(context.Context) (bool, error) { return len(s.histories()) > 0, nil }
 
 func (s sink) Sweep(_ context.Context, gone source.Gone) (n int, err error) {

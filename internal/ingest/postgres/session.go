@@ -81,7 +81,7 @@ func (s *session) usableSlot(ctx context.Context) (slot, error) {
 	}
 	var usable slot
 	for _, sl := range slots {
-		if usable.Name == "" && !sl.Lost {
+		if usable.Name == "" && !sl.Lost && s.restored.IsZero() {
 			usable = sl
 		} else if err := dropSlot(ctx, s.db, sl.Name); err != nil {
 			return slot{}, err
@@ -94,6 +94,9 @@ func (s *session) usableSlot(ctx context.Context) (slot, error) {
 	reason, lost := "it was dropped, or did not survive a failover or an upgrade", s.hadSlot
 	if len(slots) > 0 {
 		reason, lost = "the server gave it up, as it does beyond max_slot_wal_keep_size", true
+	}
+	if !s.restored.IsZero() {
+		reason, lost, s.restored = "Spex is another cluster now, which may lack changes that the slot no longer has", true, time.Time{}
 	}
 	if inventory, ok := s.sink.(source.Inventory); ok && !lost {
 		if lost, err = inventory.Known(ctx); err != nil {
@@ -150,13 +153,26 @@ func (s *session) adopt(ctx context.Context, conn *pgconn.PgConn, name string) (
 		}
 	}
 	s.Log.Info("reading the existing rows", "resumed", resumed, "slot", name)
+	storedBefore, skippedBefore := s.tally()
 	rows, err := snap.read(ctx, kind, at, func(p progress) error {
+		// Only this process knows of a skipped row, so the next one must meet it again.
+		if _, skipped := s.tally(); skipped > skippedBefore {
+			return nil
+		}
 		from := name
 		name = s.nameOf(p)
 		return renameSlot(ctx, s.db, from, name)
 	})
 	if err != nil {
 		return 0, err
+	}
+	stored, skipped := s.tally()
+	if skipped -= skippedBefore; skipped > 0 {
+		if skipped >= rows && stored == storedBefore && at.part == 0 {
+			return 0, fatal{fmt.Errorf("all existing rows (%d) are bad records: correct the mapping or the rows, and the next start reads them again", rows)}
+		}
+		s.Log.Warn("existing rows were skipped as bad records: to read them again, correct the mapping or the rows, stop, run 'spex ingest drop-slot', and start again",
+			"skipped", skipped)
 	}
 	gone := 0
 	if at.gapEnd != 0 {
@@ -174,6 +190,14 @@ func (s *session) adopt(ctx context.Context, conn *pgconn.PgConn, name string) (
 	}
 	s.gap = false
 	return snap.lsn, nil
+}
+
+// tally is that of source.Inventory.
+func (s *session) tally() (stored, skipped int64) {
+	if inventory, ok := s.sink.(source.Inventory); ok {
+		return inventory.Tally()
+	}
+	return 0, 0
 }
 
 // catchUp follows a slot for a span that ends. A connection is of no further use after that.

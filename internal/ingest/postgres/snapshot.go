@@ -134,7 +134,7 @@ func (s *snapshot) read(ctx context.Context, kind source.Kind, at progress, save
 		if sc.part.OID != at.part || sc.part.File != at.file {
 			at.part, at.file, at.page = sc.part.OID, sc.part.File, 0
 		}
-		record := source.Record{Kind: kind, Position: s.position(s.streamOf(sc.table), s.lsn, 0), Place: source.Place{Prefix: sc.table.String() + ", existing row "}}
+		record := source.Record{Kind: kind, Key: sc.table.Key, Position: s.position(s.streamOf(sc.table), s.lsn, 0), Place: source.Place{Prefix: sc.table.String() + ", existing row "}}
 		for at.page < sc.pages {
 			end := at.page + min(s.pages, sc.pages-at.page)
 			if err := s.fetch(ctx, &sc, at.page, end); err != nil {

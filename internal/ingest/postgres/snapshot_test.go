@@ -141,3 +141,15 @@ func TestAKillBetweenCopyingAndDroppingTheSlot(t *testing.T) {
 		t.Errorf("%d records, and the slots %q", len(records), f.slotNames())
 	}
 }
+
+func TestAResumedSnapshotMeetsTheBadRowsAgain(t *testing.T) {
+	f := newFixture(t, shared, plainTable+published+"insert into t values (0, 'bad'); insert into t select g, 'a' from generate_series(1, 2000) g")
+	f.setRoom(1500)
+	r := f.start()
+	await(t, "the sink to be full", f.blocked)
+	r.stop()
+	f.setRoom(-1)
+	f.start()
+	f.settle()
+	f.wantText(f.logged(), "resumed=true", "skipped=1")
+}

@@ -39,6 +39,8 @@ type reader struct {
 	// hadSlot is set once this run has had a slot, and gap from the loss of one until the next has its name.
 	hadSlot, gap bool
 	gaps         atomic.Int64
+	// restored is when Spex was found to have lost steps, until the slot is dropped for that.
+	restored time.Time
 }
 
 // New returns the source for a mapping. It does not connect.
@@ -62,6 +64,9 @@ func newReader(c Config, name string, getenv func(string) string) (*reader, erro
 	}
 	return &reader{Config: c, url: url, tuning: tuning{poll: time.Second, recheck: time.Minute, save: time.Second, pages: 64, warnAt: 1 << 30}}, nil
 }
+
+// Resync implements source.Resyncer.
+func (s *reader) Resync() { s.restored = time.Now() }
 
 // Read implements source.Source. It never returns nil.
 func (s *reader) Read(ctx context.Context, sink source.Sink) error {
@@ -113,6 +118,9 @@ func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
 		}
 		if got {
 			break
+		}
+		if time.Since(s.restored) > answerTime { // the copy that has the lock has noticed it too
+			s.restored = time.Time{}
 		}
 		s.report(sink, source.Status{Standby: true})
 		if err := pause(ctx, s.poll); err != nil {

@@ -29,6 +29,8 @@ type follower struct {
 	marked pglogrepl.LSN
 	stored atomic.Uint64
 	ended  bool
+	// skippedBefore is the number of skipped records at the start of the span.
+	skippedBefore int64
 }
 
 // follow hands over the changes of a span. It returns nil at its end, when they are stored.
@@ -42,6 +44,7 @@ func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, sp span) erro
 	f := &follower{decoder: newDecoder(s, sp), conn: conn, marked: sp.from}
 	defer f.deletes.reset()
 	f.stored.Store(uint64(sp.from))
+	_, f.skippedBefore = s.tally()
 
 	// Confirmations have a goroutine of their own, so that the server hears from us while Put waits for Spex.
 	stop, stopped := make(chan struct{}), make(chan struct{})
@@ -77,8 +80,13 @@ func (f *follower) confirm() error {
 	if err := f.conn.Conn().SetWriteDeadline(time.Now().Add(answerTime)); err != nil {
 		return err
 	}
+	stored := pglogrepl.LSN(f.stored.Load())
+	// Whichever process closes the gap must have met the skipped rows, or they count as deleted.
+	if _, skipped := f.tally(); f.gapEnd != 0 && skipped > f.skippedBefore {
+		stored = f.from
+	}
 	return pglogrepl.SendStandbyStatusUpdate(context.Background(), f.conn,
-		pglogrepl.StandbyStatusUpdate{WALWritePosition: pglogrepl.LSN(f.stored.Load()), ReplyRequested: true})
+		pglogrepl.StandbyStatusUpdate{WALWritePosition: stored, ReplyRequested: true})
 }
 
 // receive reads messages up to the end of the span. It uses only the reading half of the connection.

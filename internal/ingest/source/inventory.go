@@ -10,8 +10,12 @@ type Inventory interface {
 	// Known reports whether Spex has an instance with a position of this mapping.
 	Known(ctx context.Context) (bool, error)
 	// Sweep flushes, and then deals with the instances whose entities are gone, as the
-	// mapping's on_delete says. It returns their number once the outcome is stored.
+	// mapping's on_delete says. It returns their number once the outcome is stored. An entity
+	// whose record was skipped as bad is not gone.
 	Sweep(ctx context.Context, gone Gone) (int, error)
+	// Tally returns how many steps are stored so far, and how many bad records and refused
+	// steps were skipped. It does not block, and may be called concurrently.
+	Tally() (stored, skipped int64)
 }
 
 // Gone says that only those entities of some streams still exist that have a record at or

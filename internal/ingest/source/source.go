@@ -21,6 +21,13 @@ type Source interface {
 	Read(ctx context.Context, sink Sink) error
 }
 
+// A Resyncer is a Source that can bring any cluster to the present state of its entities.
+type Resyncer interface {
+	// Resync says that Spex has lost steps that were confirmed. It is called between two
+	// calls of Read, and the second begins with a gap.
+	Resync()
+}
+
 // Options is what every source is made with, besides its part of the mapping.
 type Options struct {
 	// Name is the name of the mapping: 1 to 48 of a-z, 0-9, _ and -. Copies of one mapping
@@ -71,6 +78,8 @@ type Record struct {
 	Kind Kind
 	// Place tells a person where the record is.
 	Place Place
+	// Key names the columns that tell a person which row it is. Only changes of rows have it.
+	Key []string
 	// Position makes a record count once. With the instance, it also identifies the event.
 	Position Position
 	// EventID identifies an event that may recur at another position. It may be empty.
