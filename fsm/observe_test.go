@@ -229,6 +229,23 @@ func TestDryRunsAndMigrationsOfObservedHistories(t *testing.T) {
 	}
 }
 
+func TestAGapDoesNotClaimThatAStepWasInTime(t *testing.T) {
+	for _, limit := range []string{withRules(lockSoon), "timeouts: {open: 5m}\n", "transition_timeout: 5m\n"} {
+		w := newTills(t, byName+limit)
+		w.begin("a", "put 1")
+		w.wait(time.Hour)
+		w.do(seen("a", "locked", &statev1.Observation{Mode: statev1.Observation_MODE_RESYNC}))
+		var found []*typesv1.Finding
+		for seq := range uint64(2) {
+			st, _ := w.view("a").Step(seq + 1)
+			found = append(found, st.Findings.List()...)
+		}
+		if len(found) != 1 || !found[0].Withdrawn || !strings.Contains(found[0].Explanation, "its source had a gap") {
+			t.Errorf("with %s: %v", limit, found)
+		}
+	}
+}
+
 func TestObservationsAreDecodedQuickly(t *testing.T) {
 	at := &typesv1.Position{Source: "log", Major: 1 << 40, Minor: 200, Global: true}
 	s, entry := NewShard(), encode(t, base, seen("a", "active", &statev1.Observation{Position: at, Behind: at, SpecVersion: 300}))

@@ -161,6 +161,9 @@ func (s *Shard) withdrawTimeout(p *specState, key Key, in *instance, req *reques
 		Kind: rules.Timeout, Seq: in.seq, Action: last.t.Action, Key: []string{in.state}, Withdrawn: true,
 		Within: durationpb.New(within), Deadline: timestamppb.New(time.Unix(0, last.time).Add(within)),
 	}
+	if req.step.afterGap() {
+		f.Reason = typesv1.UncheckedReason_UNCHECKED_REASON_NO_TOTALS
+	}
 	in.timedOut = 0
 	s.countFinding(p.key, f)
 	in.keep(f)

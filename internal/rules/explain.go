@@ -21,7 +21,11 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		r, form = s.rules[s.Index(f.Rule)], s.types[f.Field]
 	}
 	name, within := strconv.Quote(f.Rule)+r.forKey(f.Key), spec.FormatDuration(f.Within.AsDuration())
-	switch {
+	switch gap := f.Withdrawn && f.Reason == noTotals; {
+	case gap && f.Kind == Timeout:
+		f.Explanation = fmt.Sprintf("The timeout of %q in state %q is withdrawn: its source had a gap, so nobody knows when it left that state.", id, strings.Join(f.Key, ""))
+	case gap:
+		f.Explanation = fmt.Sprintf("The finding that %q is overdue by rule %s is withdrawn: its source had a gap, so nobody knows whether the step came within %s of step %d %q.", id, name, within, f.Seq, f.Action)
 	case f.Withdrawn && f.Kind == Timeout:
 		f.Explanation = fmt.Sprintf("The timeout of %q in state %q is withdrawn: the next step arrived late, but happened within %s.", id, strings.Join(f.Key, ""), within)
 	case f.Withdrawn:

@@ -14,7 +14,8 @@ func (c *check) bridge() {
 	c.state.Deadlines = slices.DeleteFunc(slices.Clone(c.state.Deadlines), func(d *statev1.RuleDeadline) bool {
 		over := uint(d.Rule) >= uint(len(c.set.rules)) || slices.ContainsFunc(c.set.rules[d.Rule].Expect, c.Gap)
 		if over && d.Overdue && !d.Unreported {
-			c.findLate(d).Withdrawn = true
+			f := c.findLate(d)
+			f.Withdrawn, f.Reason = true, noTotals
 		}
 		return over
 	})
