@@ -74,7 +74,7 @@ func testBatches(t *testing.T) {
 			return []*spexv1.TransitionRequest{transition(id, "ping", "right", 9), transition(id, "pong", "left", 2), transition(id, "pong", "left", 0)}
 		}, []string{mismatch, mismatch, mismatch}, 1},
 		{"a malformed step", func(id string) []*spexv1.TransitionRequest {
-			return []*spexv1.TransitionRequest{transition(id, "ping", "right", 0), transition(id, "", "right", 0), transition(id, "pong", "left", 0)}
+			return []*spexv1.TransitionRequest{transition(id, "ping", "right", 0), transition(id, "", "", 0), transition(id, "pong", "left", 0)}
 		}, []string{"2", malformed, malformed}, 2},
 	} {
 		runPart(t, tc.name, func(t testing.TB) {

@@ -98,7 +98,7 @@ var basicCases = []compatCase{
 		b.step("t", "__initialisation__", "s1", "RESERVED_NAME")
 		b.step("t", "a", "__internal__", "RESERVED_NAME")
 		b.step("t", "a", "__initialisation__", "RESERVED_NAME")
-		b.step("t", "", "s1", "INVALID_ARGUMENT")
+		b.step("t", "", "", "INVALID_ARGUMENT")
 		b.step("t", strings.Repeat("a", 300), "s1", "LIMIT_EXCEEDED")
 		b.step("t", "a", "s\x00", "INVALID_ARGUMENT")
 		b.init("Tree", strings.Repeat("i", 600), "LIMIT_EXCEEDED")

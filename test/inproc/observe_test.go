@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
@@ -95,7 +97,13 @@ func testPositionsSurviveARestore(t *testing.T) {
 			records = append(records, &spexv1.TransitionRequest{Id: id, ToState: "right", Spec: "walk", Adopt: true, Position: logAt(len(records))})
 			records = append(records, &spexv1.TransitionRequest{Id: id, ToState: "left", Spec: "walk", Forget: i%2 == 0, Position: logAt(len(records))})
 		}
-		effects(t, cl, records)
+		// Generated ids never go back in time, so after another bubble they would be from the future, and keep the tombstones.
+		named := make([]*spexv1.TransitionRequest, len(records))
+		for i, r := range records {
+			named[i] = proto.CloneOf(r)
+			named[i].RequestId = fmt.Sprint("record-", i)
+		}
+		effects(t, cl, named)
 	}
 	write("old-")
 	time.Sleep(window + time.Second)
