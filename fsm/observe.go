@@ -320,6 +320,9 @@ func (s *Shard) storeNoStep(key Key, rec *record, c *statev1.Step, req request, 
 			}
 		})
 	}
+	if did == effectForgotten {
+		s.records.shed(key)
+	}
 	if did == effectUnchanged {
 		s.prolongQuiet(s.record(key), Result{Value: res}, req.quietUntil)
 	}

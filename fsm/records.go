@@ -113,6 +113,18 @@ func (rs *records) put(r *record) (replaced SpecKey, ok bool) {
 	return replaced, ok
 }
 
+// shed replaces a stored tombstone by a copy that keeps nothing of its instance in memory. The two may share an allocation, and
+// the texts of the tombstone may be parts of the packed form of both.
+func (rs *records) shed(key Key) {
+	r := rs.get(key)
+	next := new(*r)
+	if packed, ok := rs.pack(r); ok {
+		next = rs.unpack(r.key, packed)
+		next.slot = r.slot
+	}
+	rs.put(next)
+}
+
 // load stores a record whose key is higher than all others. It packs the record if possible.
 func (rs *records) load(r *record) (replaced SpecKey, ok bool) {
 	s := &slot{key: r.key, epoch: rs.epoch}

@@ -262,6 +262,7 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	if next.live == nil {
 		next.deletedAt = s.now
 		s.expiring.Set(next.expiry())
+		s.records.shed(key)
 	}
 	return Result{Value: res}
 }

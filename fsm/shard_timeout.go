@@ -100,6 +100,7 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 	s.live--
 	s.put(next)
 	s.expiring.Set(next.expiry())
+	s.records.shed(ref.Key)
 	return Result{Value: res}
 }
 

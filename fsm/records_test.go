@@ -1,0 +1,36 @@
+package fsm
+
+import (
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+	"unsafe"
+	"weak"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// A node that is short of memory tells its operator to delete instances. So their tombstones must not keep them.
+func TestATombstoneFreesItsInstance(t *testing.T) {
+	key := Key{"default", "a"}
+	for name, end := range map[string]func(*tills){
+		"deleted":   func(w *tills) { w.do(deleteCommand(key, &statev1.DeleteInstance{RequestId: "delete"})) },
+		"forgotten": func(w *tills) { w.do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_FORGET})) },
+		"pruned":    func(w *tills) { w.wait(2 * time.Hour) },
+	} {
+		for _, packed := range []bool{false, true} {
+			w := newTills(t, byName+"prune_timeout: 1h\nprunable_states: all\n")
+			w.do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1, RequestId: "begin", Meta: map[string]string{"note": strings.Repeat("x", 4000)}}))
+			if packed {
+				w.reload()
+			}
+			note := weak.Make(unsafe.StringData(w.s.record(key).live.meta[0].GetValue()))
+			end(w)
+			runtime.GC()
+			if rec := w.s.record(key); rec == nil || rec.live != nil || note.Value() != nil {
+				t.Errorf("%s, packed %t: the record is %+v, and the metadata is at %p", name, packed, rec, note.Value())
+			}
+		}
+	}
+}
