@@ -25,7 +25,12 @@ const (
 type ReadStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of the shard; 0 is the catalog.
-	Shard         uint32 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Shard uint32 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The caller follows splits: it gets the shard alone, whose header names its slots. Otherwise a
+	// shard that the cluster began with is followed by all that were split off it, each after its own
+	// header, and those are empty when they are asked for. So reading the shards 1 to N gives each
+	// slot once, whatever splits meanwhile.
+	OwnSlots      bool `protobuf:"varint,2,opt,name=own_slots,json=ownSlots,proto3" json:"own_slots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,6 +70,13 @@ func (x *ReadStateRequest) GetShard() uint32 {
 		return x.Shard
 	}
 	return 0
+}
+
+func (x *ReadStateRequest) GetOwnSlots() bool {
+	if x != nil {
+		return x.OwnSlots
+	}
+	return false
 }
 
 type ReadStateResponse struct {
@@ -528,9 +540,10 @@ var File_spex_v1_backup_proto protoreflect.FileDescriptor
 
 const file_spex_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x14spex/v1/backup.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x12spex/v1/spex.proto\"(\n" +
+	"\x14spex/v1/backup.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x12spex/v1/spex.proto\"E\n" +
 	"\x10ReadStateRequest\x12\x14\n" +
-	"\x05shard\x18\x01 \x01(\rR\x05shard\"'\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1b\n" +
+	"\town_slots\x18\x02 \x01(\bR\bownSlots\"'\n" +
 	"\x11ReadStateResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\x80\x01\n" +
 	"\x13RecordBackupRequest\x125\n" +
