@@ -38,6 +38,9 @@ http:
       post: /v1/namespaces/{namespace}/instances:delete
       body: "*"
 
+    - selector: spex.v1.CountService.CountInstances
+      get: /v1/namespaces/{namespace}/instances:count
+
     - selector: spex.v1.ErasureService.EraseInstances
       post: /v1/namespaces/{namespace}/instances:erase
       body: "*"

@@ -3166,11 +3166,14 @@ type ListInstancesRequest struct {
 	// been held for longer than this. An identifier that has nothing but such held steps
 	// is listed without spec and state.
 	StuckNanos int64 `protobuf:"varint,91,opt,name=stuck_nanos,json=stuckNanos,proto3" json:"stuck_nanos,omitempty"`
-	// With any other order than the default, there is one page: the first page_size
-	// instances of all shards in that order.
+	// With any other order than the default, and without paged, there is one page: the first
+	// page_size instances of all shards in that order.
 	Order InstanceOrder `protobuf:"varint,100,opt,name=order,proto3,enum=spex.v1.InstanceOrder" json:"order,omitempty"`
 	// Only instances whose ids begin with this. Spex examines no others.
-	IdPrefix      string `protobuf:"bytes,210,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
+	IdPrefix string `protobuf:"bytes,210,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
+	// A list with an order continues on further pages, like one without. A page may then be
+	// short or empty although more pages follow.
+	Paged         bool `protobuf:"varint,600,opt,name=paged,proto3" json:"paged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3275,6 +3278,13 @@ func (x *ListInstancesRequest) GetIdPrefix() string {
 	return ""
 }
 
+func (x *ListInstancesRequest) GetPaged() bool {
+	if x != nil {
+		return x.Paged
+	}
+	return false
+}
+
 type ShardFailure struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Shard         uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -3329,7 +3339,7 @@ func (x *ShardFailure) GetError() *v1.ErrorDetail {
 
 type ListInstancesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Ordered by shard, then by id.
+	// Ordered by shard, then by id, unless the request has another order.
 	Instances     []*Instance     `protobuf:"bytes,1,rep,name=instances,proto3" json:"instances,omitempty"`
 	NextPageToken string          `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	Failures      []*ShardFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
@@ -3340,8 +3350,10 @@ type ListInstancesResponse struct {
 	// of them. The page does not list them.
 	Unevaluated      uint64 `protobuf:"varint,91,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`
 	UnevaluatedError string `protobuf:"bytes,92,opt,name=unevaluated_error,json=unevaluatedError,proto3" json:"unevaluated_error,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With an order and a next_page_token: the time back to which the list has come.
+	ReachedTime   *timestamppb.Timestamp `protobuf:"bytes,600,opt,name=reached_time,json=reachedTime,proto3" json:"reached_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListInstancesResponse) Reset() {
@@ -3421,6 +3433,13 @@ func (x *ListInstancesResponse) GetUnevaluatedError() string {
 		return x.UnevaluatedError
 	}
 	return ""
+}
+
+func (x *ListInstancesResponse) GetReachedTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ReachedTime
+	}
+	return nil
 }
 
 type DeleteInstanceRequest struct {
@@ -9684,7 +9703,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0efirst_kept_seq\x18\x04 \x01(\x04R\ffirstKeptSeq\x12%\n" +
 	"\x04read\x18\x05 \x01(\v2\x11.spex.v1.ReadInfoR\x04read\x12&\n" +
 	"\x04held\x18\xb4\x01 \x03(\v2\x11.spex.v1.HeldStepR\x04held\x12&\n" +
-	"\x04lost\x18\xe6\x01 \x03(\v2\x11.spex.v1.LostStepR\x04lost\"\xd5\x02\n" +
+	"\x04lost\x18\xe6\x01 \x03(\v2\x11.spex.v1.LostStepR\x04lost\"\xec\x02\n" +
 	"\x14ListInstancesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x14\n" +
@@ -9697,10 +9716,11 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\vstuck_nanos\x18[ \x01(\x03R\n" +
 	"stuckNanos\x12,\n" +
 	"\x05order\x18d \x01(\x0e2\x16.spex.v1.InstanceOrderR\x05order\x12\x1c\n" +
-	"\tid_prefix\x18\xd2\x01 \x01(\tR\bidPrefix\"V\n" +
+	"\tid_prefix\x18\xd2\x01 \x01(\tR\bidPrefix\x12\x15\n" +
+	"\x05paged\x18\xd8\x04 \x01(\bR\x05paged\"V\n" +
 	"\fShardFailure\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x120\n" +
-	"\x05error\x18\x02 \x01(\v2\x1a.spex.types.v1.ErrorDetailR\x05error\"\xb7\x02\n" +
+	"\x05error\x18\x02 \x01(\v2\x1a.spex.types.v1.ErrorDetailR\x05error\"\xf7\x02\n" +
 	"\x15ListInstancesResponse\x12/\n" +
 	"\tinstances\x18\x01 \x03(\v2\x11.spex.v1.InstanceR\tinstances\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x121\n" +
@@ -9708,7 +9728,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05reads\x18\x04 \x03(\v2\x11.spex.v1.ReadInfoR\x05reads\x12\x1a\n" +
 	"\bexamined\x18Z \x01(\x04R\bexamined\x12 \n" +
 	"\vunevaluated\x18[ \x01(\x04R\vunevaluated\x12+\n" +
-	"\x11unevaluated_error\x18\\ \x01(\tR\x10unevaluatedError\"\x86\x01\n" +
+	"\x11unevaluated_error\x18\\ \x01(\tR\x10unevaluatedError\x12>\n" +
+	"\freached_time\x18\xd8\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vreachedTime\"\x86\x01\n" +
 	"\x15DeleteInstanceRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1d\n" +
@@ -10562,188 +10583,189 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	27,  // 75: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
 	34,  // 76: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
 	10,  // 77: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	34,  // 78: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	131, // 79: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	132, // 80: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	133, // 81: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	133, // 82: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	133, // 83: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	133, // 84: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 85: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	120, // 86: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	50,  // 87: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	45,  // 88: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	131, // 89: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 90: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	34,  // 91: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	50,  // 92: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	133, // 93: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	54,  // 94: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	56,  // 95: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	34,  // 96: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	120, // 97: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	120, // 98: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	55,  // 99: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	55,  // 100: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	120, // 101: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	133, // 102: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	133, // 103: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 104: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	58,  // 105: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 106: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	50,  // 107: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	133, // 108: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	58,  // 109: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	50,  // 110: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	133, // 111: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	50,  // 112: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 113: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	133, // 114: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 115: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	120, // 116: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	120, // 117: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	133, // 118: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	123, // 119: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	120, // 120: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	120, // 121: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	134, // 122: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	67,  // 123: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	125, // 124: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 125: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 126: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	120, // 127: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	120, // 128: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	135, // 129: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	120, // 130: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	120, // 131: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	133, // 132: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	120, // 133: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 134: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	69,  // 135: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	69,  // 136: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	133, // 137: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 138: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	136, // 139: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	120, // 140: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	120, // 141: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	120, // 142: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	133, // 143: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 144: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 145: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 146: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	133, // 147: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 148: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	79,  // 149: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	77,  // 150: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	78,  // 151: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	66,  // 152: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 153: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	84,  // 154: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	82,  // 155: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	137, // 156: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	138, // 157: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	83,  // 158: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	120, // 159: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	127, // 160: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	120, // 161: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	139, // 162: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	140, // 163: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	141, // 164: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 165: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	142, // 166: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	87,  // 167: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	86,  // 168: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	88,  // 169: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	88,  // 170: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	139, // 171: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	92,  // 172: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	92,  // 173: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	139, // 174: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	92,  // 175: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 176: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	139, // 177: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	97,  // 178: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	97,  // 179: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	97,  // 180: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	98,  // 181: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	7,   // 182: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	139, // 183: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	111, // 184: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 185: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 186: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 187: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 188: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 189: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 190: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 191: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 192: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 193: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 194: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 195: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 196: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 197: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 198: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 199: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 200: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 201: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 202: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 203: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 204: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 205: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	68,  // 206: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	71,  // 207: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	73,  // 208: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	76,  // 209: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	85,  // 210: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	90,  // 211: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	93,  // 212: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	95,  // 213: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	99,  // 214: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	101, // 215: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	103, // 216: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	105, // 217: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	107, // 218: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	109, // 219: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 220: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 221: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 222: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 223: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 224: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 225: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 226: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 227: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 228: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 229: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 230: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 231: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 232: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 233: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 234: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 235: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 236: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 237: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 238: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 239: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	81,  // 240: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	70,  // 241: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	72,  // 242: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	75,  // 243: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	80,  // 244: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	89,  // 245: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	91,  // 246: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	94,  // 247: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	96,  // 248: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	100, // 249: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	102, // 250: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	104, // 251: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	106, // 252: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	108, // 253: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	110, // 254: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	220, // [220:255] is the sub-list for method output_type
-	185, // [185:220] is the sub-list for method input_type
-	185, // [185:185] is the sub-list for extension type_name
-	185, // [185:185] is the sub-list for extension extendee
-	0,   // [0:185] is the sub-list for field type_name
+	120, // 78: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	34,  // 79: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	131, // 80: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	132, // 81: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	133, // 82: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	133, // 83: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	133, // 84: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	133, // 85: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 86: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	120, // 87: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	50,  // 88: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	45,  // 89: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	131, // 90: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 91: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	34,  // 92: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	50,  // 93: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	133, // 94: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	54,  // 95: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	56,  // 96: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	34,  // 97: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	120, // 98: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	120, // 99: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	55,  // 100: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	55,  // 101: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	120, // 102: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	133, // 103: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	133, // 104: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 105: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	58,  // 106: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 107: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	50,  // 108: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	133, // 109: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	58,  // 110: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	50,  // 111: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	133, // 112: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	50,  // 113: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 114: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	133, // 115: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 116: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	120, // 117: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	120, // 118: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	133, // 119: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	123, // 120: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	120, // 121: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	120, // 122: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	134, // 123: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	67,  // 124: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	125, // 125: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 126: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 127: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	120, // 128: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	120, // 129: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	135, // 130: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	120, // 131: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	120, // 132: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	133, // 133: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	120, // 134: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 135: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	69,  // 136: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	69,  // 137: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	133, // 138: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 139: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	136, // 140: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	120, // 141: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	120, // 142: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	120, // 143: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	133, // 144: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 145: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 146: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 147: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	133, // 148: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 149: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	79,  // 150: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	77,  // 151: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	78,  // 152: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	66,  // 153: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 154: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	84,  // 155: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	82,  // 156: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	137, // 157: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	138, // 158: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	83,  // 159: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	120, // 160: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	127, // 161: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	120, // 162: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	139, // 163: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	140, // 164: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	141, // 165: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 166: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	142, // 167: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	87,  // 168: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	86,  // 169: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	88,  // 170: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	88,  // 171: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	139, // 172: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	92,  // 173: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	92,  // 174: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	139, // 175: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	92,  // 176: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 177: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	139, // 178: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	97,  // 179: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	97,  // 180: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	97,  // 181: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	98,  // 182: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	7,   // 183: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	139, // 184: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	111, // 185: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 186: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 187: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 188: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 189: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 190: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 191: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 192: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 193: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 194: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 195: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 196: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 197: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 198: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 199: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 200: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 201: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 202: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 203: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 204: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 205: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 206: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	68,  // 207: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	71,  // 208: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	73,  // 209: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	76,  // 210: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	85,  // 211: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	90,  // 212: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	93,  // 213: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	95,  // 214: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	99,  // 215: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	101, // 216: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	103, // 217: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	105, // 218: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	107, // 219: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	109, // 220: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 221: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 222: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 223: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 224: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 225: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 226: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 227: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 228: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 229: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 230: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 231: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 232: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 233: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 234: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 235: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 236: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 237: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 238: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 239: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 240: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	81,  // 241: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	70,  // 242: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	72,  // 243: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	75,  // 244: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	80,  // 245: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	89,  // 246: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	91,  // 247: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	94,  // 248: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	96,  // 249: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	100, // 250: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	102, // 251: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	104, // 252: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	106, // 253: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	108, // 254: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	110, // 255: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	221, // [221:256] is the sub-list for method output_type
+	186, // [186:221] is the sub-list for method input_type
+	186, // [186:186] is the sub-list for extension type_name
+	186, // [186:186] is the sub-list for extension extendee
+	0,   // [0:186] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

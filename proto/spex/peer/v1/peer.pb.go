@@ -197,6 +197,7 @@ type ForwardRequest struct {
 	//	*ForwardRequest_Notify
 	//	*ForwardRequest_Trial
 	//	*ForwardRequest_Migrate
+	//	*ForwardRequest_Count
 	Request       isForwardRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -407,6 +408,15 @@ func (x *ForwardRequest) GetMigrate() *v1.MigrateInstancesRequest {
 	return nil
 }
 
+func (x *ForwardRequest) GetCount() *v1.CountInstancesRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ForwardRequest_Count); ok {
+			return x.Count
+		}
+	}
+	return nil
+}
+
 type isForwardRequest_Request interface {
 	isForwardRequest_Request()
 }
@@ -468,6 +478,10 @@ type ForwardRequest_Migrate struct {
 	Migrate *v1.MigrateInstancesRequest `protobuf:"bytes,521,opt,name=migrate,proto3,oneof"`
 }
 
+type ForwardRequest_Count struct {
+	Count *v1.CountInstancesRequest `protobuf:"bytes,601,opt,name=count,proto3,oneof"`
+}
+
 func (*ForwardRequest_Init) isForwardRequest_Request() {}
 
 func (*ForwardRequest_Steps) isForwardRequest_Request() {}
@@ -495,6 +509,8 @@ func (*ForwardRequest_Notify) isForwardRequest_Request() {}
 func (*ForwardRequest_Trial) isForwardRequest_Request() {}
 
 func (*ForwardRequest_Migrate) isForwardRequest_Request() {}
+
+func (*ForwardRequest_Count) isForwardRequest_Request() {}
 
 // TrialRequest has a shard judge up to limit instances, after an identifier, by a compiled specification.
 type TrialRequest struct {
@@ -832,7 +848,11 @@ type ForwardResponse struct {
 	//	*ForwardResponse_Notify
 	//	*ForwardResponse_Trial
 	//	*ForwardResponse_Migrate
-	Response      isForwardResponse_Response `protobuf_oneof:"response"`
+	//	*ForwardResponse_Count
+	Response isForwardResponse_Response `protobuf_oneof:"response"`
+	// For a response about many instances: it covers the slots from the first one of the shard
+	// up to this one, which it excludes. A shard that has never been split may leave it 0.
+	SlotsEnd      uint32 `protobuf:"varint,600,opt,name=slots_end,json=slotsEnd,proto3" json:"slots_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -991,6 +1011,22 @@ func (x *ForwardResponse) GetMigrate() *v1.MigrateInstancesResponse {
 	return nil
 }
 
+func (x *ForwardResponse) GetCount() *v1.CountInstancesResponse {
+	if x != nil {
+		if x, ok := x.Response.(*ForwardResponse_Count); ok {
+			return x.Count
+		}
+	}
+	return nil
+}
+
+func (x *ForwardResponse) GetSlotsEnd() uint32 {
+	if x != nil {
+		return x.SlotsEnd
+	}
+	return 0
+}
+
 type isForwardResponse_Response interface {
 	isForwardResponse_Response()
 }
@@ -1047,6 +1083,10 @@ type ForwardResponse_Migrate struct {
 	Migrate *v1.MigrateInstancesResponse `protobuf:"bytes,521,opt,name=migrate,proto3,oneof"`
 }
 
+type ForwardResponse_Count struct {
+	Count *v1.CountInstancesResponse `protobuf:"bytes,601,opt,name=count,proto3,oneof"`
+}
+
 func (*ForwardResponse_Init) isForwardResponse_Response() {}
 
 func (*ForwardResponse_Steps) isForwardResponse_Response() {}
@@ -1072,6 +1112,8 @@ func (*ForwardResponse_Notify) isForwardResponse_Response() {}
 func (*ForwardResponse_Trial) isForwardResponse_Response() {}
 
 func (*ForwardResponse_Migrate) isForwardResponse_Response() {}
+
+func (*ForwardResponse_Count) isForwardResponse_Response() {}
 
 type ProposeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2804,14 +2846,14 @@ var File_spex_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17spex/peer/v1/peer.proto\x12\fspex.peer.v1\x1a\x1bspex/state/v1/command.proto\x1a\x1cspex/state/v1/snapshot.proto\x1a\x19spex/types/v1/types.proto\x1a\x17spex/v1/migration.proto\x1a\x12spex/v1/spex.proto\x1a\x13spex/v1/watch.proto\"\x84\x01\n" +
+	"\x17spex/peer/v1/peer.proto\x12\fspex.peer.v1\x1a\x1bspex/state/v1/command.proto\x1a\x1cspex/state/v1/snapshot.proto\x1a\x19spex/types/v1/types.proto\x1a\x13spex/v1/count.proto\x1a\x17spex/v1/migration.proto\x1a\x12spex/v1/spex.proto\x1a\x13spex/v1/watch.proto\"\x84\x01\n" +
 	"\x06Target\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12!\n" +
-	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\x8d\b\n" +
+	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xc6\b\n" +
 	"\x0eForwardRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x12\n" +
 	"\x04hops\x18\x02 \x01(\rR\x04hops\x12\x1c\n" +
@@ -2835,7 +2877,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x06models\x18\x8c\x01 \x01(\v2\x1f.spex.peer.v1.ReadModelsRequestH\x00R\x06models\x12?\n" +
 	"\x06notify\x18\xdc\x01 \x01(\v2$.spex.v1.SendTestNotificationRequestH\x00R\x06notify\x123\n" +
 	"\x05trial\x18\x88\x04 \x01(\v2\x1a.spex.peer.v1.TrialRequestH\x00R\x05trial\x12=\n" +
-	"\amigrate\x18\x89\x04 \x01(\v2 .spex.v1.MigrateInstancesRequestH\x00R\amigrateB\t\n" +
+	"\amigrate\x18\x89\x04 \x01(\v2 .spex.v1.MigrateInstancesRequestH\x00R\amigrate\x127\n" +
+	"\x05count\x18\xd9\x04 \x01(\v2\x1e.spex.v1.CountInstancesRequestH\x00R\x05countB\t\n" +
 	"\arequest\"\x9c\x01\n" +
 	"\fTrialRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12B\n" +
@@ -2854,7 +2897,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\tStepBatch\x120\n" +
 	"\x05steps\x18\x01 \x03(\v2\x1a.spex.v1.TransitionRequestR\x05steps\"F\n" +
 	"\x0fStepBatchResult\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"\x9a\x06\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"\xf2\x06\n" +
 	"\x0fForwardResponse\x12+\n" +
 	"\x04init\x18\n" +
 	" \x01(\v2\x15.spex.v1.StepResponseH\x00R\x04init\x125\n" +
@@ -2871,7 +2914,9 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x06models\x18\x8c\x01 \x01(\v2 .spex.peer.v1.ReadModelsResponseH\x00R\x06models\x124\n" +
 	"\x06notify\x18\xdc\x01 \x01(\v2\x19.spex.v1.NotificationTestH\x00R\x06notify\x12:\n" +
 	"\x05trial\x18\x88\x04 \x01(\v2!.spex.v1.TrySpecificationResponseH\x00R\x05trial\x12>\n" +
-	"\amigrate\x18\x89\x04 \x01(\v2!.spex.v1.MigrateInstancesResponseH\x00R\amigrateB\n" +
+	"\amigrate\x18\x89\x04 \x01(\v2!.spex.v1.MigrateInstancesResponseH\x00R\amigrate\x128\n" +
+	"\x05count\x18\xd9\x04 \x01(\v2\x1f.spex.v1.CountInstancesResponseH\x00R\x05count\x12\x1c\n" +
+	"\tslots_end\x18\xd8\x04 \x01(\rR\bslotsEndB\n" +
 	"\n" +
 	"\bresponse\"p\n" +
 	"\x0eProposeRequest\x12,\n" +
@@ -3096,29 +3141,31 @@ var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(*v1.DeleteMatchingRequest)(nil),       // 40: spex.v1.DeleteMatchingRequest
 	(*v1.SendTestNotificationRequest)(nil), // 41: spex.v1.SendTestNotificationRequest
 	(*v1.MigrateInstancesRequest)(nil),     // 42: spex.v1.MigrateInstancesRequest
-	(*v11.Specification)(nil),              // 43: spex.types.v1.Specification
-	(*v12.Tally)(nil),                      // 44: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 45: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 46: spex.v1.TransitionResult
-	(*v1.StepResponse)(nil),                // 47: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 48: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 49: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 50: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 51: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 52: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 53: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 54: spex.v1.NotificationTest
-	(*v1.TrySpecificationResponse)(nil),    // 55: spex.v1.TrySpecificationResponse
-	(*v1.MigrateInstancesResponse)(nil),    // 56: spex.v1.MigrateInstancesResponse
-	(*v12.Command)(nil),                    // 57: spex.state.v1.Command
-	(*v11.ErrorDetail)(nil),                // 58: spex.types.v1.ErrorDetail
-	(*v12.Node)(nil),                       // 59: spex.state.v1.Node
-	(*v11.Space)(nil),                      // 60: spex.types.v1.Space
-	(*v11.Memory)(nil),                     // 61: spex.types.v1.Memory
-	(*v11.Notifications)(nil),              // 62: spex.types.v1.Notifications
-	(v11.ReportKind)(0),                    // 63: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 64: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 65: spex.v1.ReportGap
+	(*v1.CountInstancesRequest)(nil),       // 43: spex.v1.CountInstancesRequest
+	(*v11.Specification)(nil),              // 44: spex.types.v1.Specification
+	(*v12.Tally)(nil),                      // 45: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 46: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 47: spex.v1.TransitionResult
+	(*v1.StepResponse)(nil),                // 48: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 49: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 50: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 51: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 52: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 53: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 54: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 55: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 56: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 57: spex.v1.MigrateInstancesResponse
+	(*v1.CountInstancesResponse)(nil),      // 58: spex.v1.CountInstancesResponse
+	(*v12.Command)(nil),                    // 59: spex.state.v1.Command
+	(*v11.ErrorDetail)(nil),                // 60: spex.types.v1.ErrorDetail
+	(*v12.Node)(nil),                       // 61: spex.state.v1.Node
+	(*v11.Space)(nil),                      // 62: spex.types.v1.Space
+	(*v11.Memory)(nil),                     // 63: spex.types.v1.Memory
+	(*v11.Notifications)(nil),              // 64: spex.types.v1.Notifications
+	(v11.ReportKind)(0),                    // 65: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 66: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 67: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
@@ -3137,72 +3184,74 @@ var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	41, // 13: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
 	3,  // 14: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
 	42, // 15: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
-	43, // 16: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
-	44, // 17: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	45, // 18: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	46, // 19: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	47, // 20: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
-	8,  // 21: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	48, // 22: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	49, // 23: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	50, // 24: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	51, // 25: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	52, // 26: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	53, // 27: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	24, // 28: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
-	6,  // 29: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	54, // 30: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	55, // 31: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
-	56, // 32: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
-	1,  // 33: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	57, // 34: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	58, // 35: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
-	1,  // 36: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 37: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 38: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 39: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	59, // 40: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
-	1,  // 41: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
-	22, // 42: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	60, // 43: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	61, // 44: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	62, // 45: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	63, // 46: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	64, // 47: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	65, // 48: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 49: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 50: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 51: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	29, // 52: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	29, // 53: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	29, // 54: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	30, // 55: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 56: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 57: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	10, // 58: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	12, // 59: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	14, // 60: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	16, // 61: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	18, // 62: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	20, // 63: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	25, // 64: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	27, // 65: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	31, // 66: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	9,  // 67: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	11, // 68: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	13, // 69: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	15, // 70: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	17, // 71: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	19, // 72: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	21, // 73: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	26, // 74: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	28, // 75: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	32, // 76: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	67, // [67:77] is the sub-list for method output_type
-	57, // [57:67] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	43, // 16: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
+	44, // 17: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	45, // 18: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	46, // 19: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	47, // 20: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	48, // 21: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	8,  // 22: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
+	49, // 23: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	50, // 24: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	51, // 25: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	52, // 26: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	53, // 27: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	54, // 28: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	24, // 29: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	6,  // 30: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
+	55, // 31: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	56, // 32: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	57, // 33: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	58, // 34: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
+	1,  // 35: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
+	59, // 36: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	60, // 37: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	1,  // 38: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 39: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 40: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 41: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
+	61, // 42: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	1,  // 43: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
+	22, // 44: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
+	62, // 45: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	63, // 46: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	64, // 47: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	65, // 48: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	66, // 49: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	67, // 50: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 51: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 52: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 53: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	29, // 54: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	29, // 55: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	29, // 56: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	30, // 57: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 58: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 59: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	10, // 60: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	12, // 61: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	14, // 62: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	16, // 63: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	18, // 64: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	20, // 65: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	25, // 66: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	27, // 67: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	31, // 68: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	9,  // 69: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	11, // 70: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	13, // 71: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	15, // 72: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	17, // 73: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	19, // 74: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	21, // 75: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	26, // 76: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	28, // 77: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	32, // 78: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	69, // [69:79] is the sub-list for method output_type
+	59, // [59:69] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -3225,6 +3274,7 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardRequest_Notify)(nil),
 		(*ForwardRequest_Trial)(nil),
 		(*ForwardRequest_Migrate)(nil),
+		(*ForwardRequest_Count)(nil),
 	}
 	file_spex_peer_v1_peer_proto_msgTypes[8].OneofWrappers = []any{
 		(*ForwardResponse_Init)(nil),
@@ -3240,6 +3290,7 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardResponse_Notify)(nil),
 		(*ForwardResponse_Trial)(nil),
 		(*ForwardResponse_Migrate)(nil),
+		(*ForwardResponse_Count)(nil),
 	}
 	file_spex_peer_v1_peer_proto_msgTypes[20].OneofWrappers = []any{}
 	file_spex_peer_v1_peer_proto_msgTypes[22].OneofWrappers = []any{}
