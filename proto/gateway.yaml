@@ -106,6 +106,11 @@ http:
     - selector: spex.v1.ClusterService.SetPlacement
       patch: /v1/cluster/placement
       body: "*"
+    - selector: spex.v1.ShardService.GetShards
+      get: /v1/cluster/shards
+    - selector: spex.v1.ShardService.SetShards
+      put: /v1/cluster/shards
+      body: "*"
     - selector: spex.v1.ClusterService.TransferLeadership
       post: /v1/cluster/shards/{shard}/leader
       body: "*"

@@ -86,7 +86,7 @@ func (x ChangeMembershipRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMembershipRequest_Kind.Descriptor instead.
 func (ChangeMembershipRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24, 0}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25, 0}
 }
 
 // Target names the cluster, group, sender and receiver of a request. The cluster id is
@@ -181,6 +181,9 @@ type ForwardRequest struct {
 	Limits []*SpecLimit `protobuf:"bytes,200,rep,name=limits,proto3" json:"limits,omitempty"`
 	// Who takes turns with others when the leader fills a log entry.
 	Caller string `protobuf:"bytes,201,opt,name=caller,proto3" json:"caller,omitempty"`
+	// For a request about all instances of a shard: the slots that the sender expects the shard to own. A replica that
+	// still has more, since it has not applied a split, does not respond.
+	Slots *SlotSpan `protobuf:"bytes,800,opt,name=slots,proto3" json:"slots,omitempty"`
 	// Types that are valid to be assigned to Request:
 	//
 	//	*ForwardRequest_Init
@@ -273,6 +276,13 @@ func (x *ForwardRequest) GetCaller() string {
 		return x.Caller
 	}
 	return ""
+}
+
+func (x *ForwardRequest) GetSlots() *SlotSpan {
+	if x != nil {
+		return x.Slots
+	}
+	return nil
 }
 
 func (x *ForwardRequest) GetRequest() isForwardRequest_Request {
@@ -831,8 +841,64 @@ func (x *StepBatchResult) GetResults() []*v1.TransitionResult {
 	return nil
 }
 
+// SlotSpan is the slots from first up to end, without end.
+type SlotSpan struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint32                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	End           uint32                 `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlotSpan) Reset() {
+	*x = SlotSpan{}
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlotSpan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlotSpan) ProtoMessage() {}
+
+func (x *SlotSpan) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlotSpan.ProtoReflect.Descriptor instead.
+func (*SlotSpan) Descriptor() ([]byte, []int) {
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SlotSpan) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *SlotSpan) GetEnd() uint32 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
 type ForwardResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
+	// If the request has slots: the splits in which the shard has given some of them away, the oldest first. The response
+	// covers exactly the rest.
+	Splits []*v12.Split `protobuf:"bytes,800,rep,name=splits,proto3" json:"splits,omitempty"`
 	// Types that are valid to be assigned to Response:
 	//
 	//	*ForwardResponse_Init
@@ -859,7 +925,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -871,7 +937,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -884,7 +950,14 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ForwardResponse) GetSplits() []*v12.Split {
+	if x != nil {
+		return x.Splits
+	}
+	return nil
 }
 
 func (x *ForwardResponse) GetResponse() isForwardResponse_Response {
@@ -1125,7 +1198,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1137,7 +1210,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1150,7 +1223,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ProposeRequest) GetTarget() *Target {
@@ -1188,7 +1261,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1273,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1286,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ProposeResponse) GetIndex() uint64 {
@@ -1274,7 +1347,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1359,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1372,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadIndexRequest) GetTarget() *Target {
@@ -1318,7 +1391,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1403,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1416,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -1368,7 +1441,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1380,7 +1453,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1393,7 +1466,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ConfirmRequest) GetTarget() *Target {
@@ -1438,7 +1511,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1523,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1536,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConfirmResponse) GetConfirmed() bool {
@@ -1519,7 +1592,7 @@ type PledgeRequest struct {
 
 func (x *PledgeRequest) Reset() {
 	*x = PledgeRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1531,7 +1604,7 @@ func (x *PledgeRequest) String() string {
 func (*PledgeRequest) ProtoMessage() {}
 
 func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1544,7 +1617,7 @@ func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeRequest.ProtoReflect.Descriptor instead.
 func (*PledgeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PledgeRequest) GetTarget() *Target {
@@ -1601,7 +1674,7 @@ type PledgeResponse struct {
 
 func (x *PledgeResponse) Reset() {
 	*x = PledgeResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1686,7 @@ func (x *PledgeResponse) String() string {
 func (*PledgeResponse) ProtoMessage() {}
 
 func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1699,7 @@ func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeResponse.ProtoReflect.Descriptor instead.
 func (*PledgeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PledgeResponse) GetPledged() bool {
@@ -1661,7 +1734,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1673,7 +1746,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1686,7 +1759,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JoinRequest) GetTarget() *Target {
@@ -1719,7 +1792,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1731,7 +1804,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1744,7 +1817,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -1772,7 +1845,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1857,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1870,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StatusRequest) GetTarget() *Target {
@@ -1877,7 +1950,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +1962,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +1975,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StatusResponse) GetGroups() []*GroupStatus {
@@ -2046,7 +2119,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2131,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2144,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GroupStatus) GetGroup() uint32 {
@@ -2208,7 +2281,7 @@ type ReadReportsRequest struct {
 
 func (x *ReadReportsRequest) Reset() {
 	*x = ReadReportsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2293,7 @@ func (x *ReadReportsRequest) String() string {
 func (*ReadReportsRequest) ProtoMessage() {}
 
 func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2306,7 @@ func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsRequest.ProtoReflect.Descriptor instead.
 func (*ReadReportsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadReportsRequest) GetAfterId() uint64 {
@@ -2304,7 +2377,7 @@ type ReadReportsResponse struct {
 
 func (x *ReadReportsResponse) Reset() {
 	*x = ReadReportsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2389,7 @@ func (x *ReadReportsResponse) String() string {
 func (*ReadReportsResponse) ProtoMessage() {}
 
 func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2402,7 @@ func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsResponse.ProtoReflect.Descriptor instead.
 func (*ReadReportsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadReportsResponse) GetReports() []*v1.Report {
@@ -2369,7 +2442,7 @@ type ChangeMembershipRequest struct {
 
 func (x *ChangeMembershipRequest) Reset() {
 	*x = ChangeMembershipRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2454,7 @@ func (x *ChangeMembershipRequest) String() string {
 func (*ChangeMembershipRequest) ProtoMessage() {}
 
 func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2467,7 @@ func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeMembershipRequest) GetTarget() *Target {
@@ -2440,7 +2513,7 @@ type ChangeMembershipResponse struct {
 
 func (x *ChangeMembershipResponse) Reset() {
 	*x = ChangeMembershipResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2525,7 @@ func (x *ChangeMembershipResponse) String() string {
 func (*ChangeMembershipResponse) ProtoMessage() {}
 
 func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2538,7 @@ func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 type PlacementRequest struct {
@@ -2477,7 +2550,7 @@ type PlacementRequest struct {
 
 func (x *PlacementRequest) Reset() {
 	*x = PlacementRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2489,7 +2562,7 @@ func (x *PlacementRequest) String() string {
 func (*PlacementRequest) ProtoMessage() {}
 
 func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2502,7 +2575,7 @@ func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PlacementRequest) GetTarget() *Target {
@@ -2531,7 +2604,7 @@ type PlacementResponse struct {
 
 func (x *PlacementResponse) Reset() {
 	*x = PlacementResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2543,7 +2616,7 @@ func (x *PlacementResponse) String() string {
 func (*PlacementResponse) ProtoMessage() {}
 
 func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2556,7 +2629,7 @@ func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PlacementResponse) GetSteps() []*PlacementChange {
@@ -2622,7 +2695,7 @@ type PlacementChange struct {
 
 func (x *PlacementChange) Reset() {
 	*x = PlacementChange{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +2707,7 @@ func (x *PlacementChange) String() string {
 func (*PlacementChange) ProtoMessage() {}
 
 func (x *PlacementChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +2720,7 @@ func (x *PlacementChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementChange.ProtoReflect.Descriptor instead.
 func (*PlacementChange) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PlacementChange) GetKind() int32 {
@@ -2696,7 +2769,7 @@ type PlacementWait struct {
 
 func (x *PlacementWait) Reset() {
 	*x = PlacementWait{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2708,7 +2781,7 @@ func (x *PlacementWait) String() string {
 func (*PlacementWait) ProtoMessage() {}
 
 func (x *PlacementWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2721,7 +2794,7 @@ func (x *PlacementWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementWait.ProtoReflect.Descriptor instead.
 func (*PlacementWait) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PlacementWait) GetGroup() uint32 {
@@ -2756,7 +2829,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2768,7 +2841,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2781,7 +2854,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadStateRequest) GetTarget() *Target {
@@ -2807,7 +2880,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2892,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2905,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadStateResponse) GetData() []byte {
@@ -2853,14 +2926,15 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12!\n" +
-	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xc6\b\n" +
+	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xf5\b\n" +
 	"\x0eForwardRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x12\n" +
 	"\x04hops\x18\x02 \x01(\rR\x04hops\x12\x1c\n" +
 	"\tprincipal\x18\x03 \x01(\tR\tprincipal\x12\x18\n" +
 	"\arefused\x18\x04 \x01(\tR\arefused\x120\n" +
 	"\x06limits\x18\xc8\x01 \x03(\v2\x17.spex.peer.v1.SpecLimitR\x06limits\x12\x17\n" +
-	"\x06caller\x18\xc9\x01 \x01(\tR\x06caller\x122\n" +
+	"\x06caller\x18\xc9\x01 \x01(\tR\x06caller\x12-\n" +
+	"\x05slots\x18\xa0\x06 \x01(\v2\x16.spex.peer.v1.SlotSpanR\x05slots\x122\n" +
 	"\x04init\x18\n" +
 	" \x01(\v2\x1c.spex.v1.InitInstanceRequestH\x00R\x04init\x12/\n" +
 	"\x05steps\x18\v \x01(\v2\x17.spex.peer.v1.StepBatchH\x00R\x05steps\x128\n" +
@@ -2897,8 +2971,12 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\tStepBatch\x120\n" +
 	"\x05steps\x18\x01 \x03(\v2\x1a.spex.v1.TransitionRequestR\x05steps\"F\n" +
 	"\x0fStepBatchResult\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"\xf2\x06\n" +
-	"\x0fForwardResponse\x12+\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"2\n" +
+	"\bSlotSpan\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\rR\x05first\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\rR\x03end\"\xa1\a\n" +
+	"\x0fForwardResponse\x12-\n" +
+	"\x06splits\x18\xa0\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x12+\n" +
 	"\x04init\x18\n" +
 	" \x01(\v2\x15.spex.v1.StepResponseH\x00R\x04init\x125\n" +
 	"\x05steps\x18\v \x01(\v2\x1d.spex.peer.v1.StepBatchResultH\x00R\x05steps\x129\n" +
@@ -3096,7 +3174,7 @@ func file_spex_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(ChangeMembershipRequest_Kind)(0),      // 0: spex.peer.v1.ChangeMembershipRequest.Kind
 	(*Target)(nil),                         // 1: spex.peer.v1.Target
@@ -3107,151 +3185,155 @@ var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(*ReadModelsResponse)(nil),             // 6: spex.peer.v1.ReadModelsResponse
 	(*StepBatch)(nil),                      // 7: spex.peer.v1.StepBatch
 	(*StepBatchResult)(nil),                // 8: spex.peer.v1.StepBatchResult
-	(*ForwardResponse)(nil),                // 9: spex.peer.v1.ForwardResponse
-	(*ProposeRequest)(nil),                 // 10: spex.peer.v1.ProposeRequest
-	(*ProposeResponse)(nil),                // 11: spex.peer.v1.ProposeResponse
-	(*ReadIndexRequest)(nil),               // 12: spex.peer.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),              // 13: spex.peer.v1.ReadIndexResponse
-	(*ConfirmRequest)(nil),                 // 14: spex.peer.v1.ConfirmRequest
-	(*ConfirmResponse)(nil),                // 15: spex.peer.v1.ConfirmResponse
-	(*PledgeRequest)(nil),                  // 16: spex.peer.v1.PledgeRequest
-	(*PledgeResponse)(nil),                 // 17: spex.peer.v1.PledgeResponse
-	(*JoinRequest)(nil),                    // 18: spex.peer.v1.JoinRequest
-	(*JoinResponse)(nil),                   // 19: spex.peer.v1.JoinResponse
-	(*StatusRequest)(nil),                  // 20: spex.peer.v1.StatusRequest
-	(*StatusResponse)(nil),                 // 21: spex.peer.v1.StatusResponse
-	(*GroupStatus)(nil),                    // 22: spex.peer.v1.GroupStatus
-	(*ReadReportsRequest)(nil),             // 23: spex.peer.v1.ReadReportsRequest
-	(*ReadReportsResponse)(nil),            // 24: spex.peer.v1.ReadReportsResponse
-	(*ChangeMembershipRequest)(nil),        // 25: spex.peer.v1.ChangeMembershipRequest
-	(*ChangeMembershipResponse)(nil),       // 26: spex.peer.v1.ChangeMembershipResponse
-	(*PlacementRequest)(nil),               // 27: spex.peer.v1.PlacementRequest
-	(*PlacementResponse)(nil),              // 28: spex.peer.v1.PlacementResponse
-	(*PlacementChange)(nil),                // 29: spex.peer.v1.PlacementChange
-	(*PlacementWait)(nil),                  // 30: spex.peer.v1.PlacementWait
-	(*ReadStateRequest)(nil),               // 31: spex.peer.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),              // 32: spex.peer.v1.ReadStateResponse
-	(*v1.InitInstanceRequest)(nil),         // 33: spex.v1.InitInstanceRequest
-	(*v1.DeleteInstanceRequest)(nil),       // 34: spex.v1.DeleteInstanceRequest
-	(*v1.GetInstanceRequest)(nil),          // 35: spex.v1.GetInstanceRequest
-	(*v1.GetHistoryRequest)(nil),           // 36: spex.v1.GetHistoryRequest
-	(*v1.ListInstancesRequest)(nil),        // 37: spex.v1.ListInstancesRequest
-	(*v1.ListDeviationsRequest)(nil),       // 38: spex.v1.ListDeviationsRequest
-	(*v1.MockInstanceRequest)(nil),         // 39: spex.v1.MockInstanceRequest
-	(*v1.DeleteMatchingRequest)(nil),       // 40: spex.v1.DeleteMatchingRequest
-	(*v1.SendTestNotificationRequest)(nil), // 41: spex.v1.SendTestNotificationRequest
-	(*v1.MigrateInstancesRequest)(nil),     // 42: spex.v1.MigrateInstancesRequest
-	(*v1.CountInstancesRequest)(nil),       // 43: spex.v1.CountInstancesRequest
-	(*v11.Specification)(nil),              // 44: spex.types.v1.Specification
-	(*v12.Tally)(nil),                      // 45: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 46: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 47: spex.v1.TransitionResult
-	(*v1.StepResponse)(nil),                // 48: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 49: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 50: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 51: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 52: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 53: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 54: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 55: spex.v1.NotificationTest
-	(*v1.TrySpecificationResponse)(nil),    // 56: spex.v1.TrySpecificationResponse
-	(*v1.MigrateInstancesResponse)(nil),    // 57: spex.v1.MigrateInstancesResponse
-	(*v1.CountInstancesResponse)(nil),      // 58: spex.v1.CountInstancesResponse
-	(*v12.Command)(nil),                    // 59: spex.state.v1.Command
-	(*v11.ErrorDetail)(nil),                // 60: spex.types.v1.ErrorDetail
-	(*v12.Node)(nil),                       // 61: spex.state.v1.Node
-	(*v11.Space)(nil),                      // 62: spex.types.v1.Space
-	(*v11.Memory)(nil),                     // 63: spex.types.v1.Memory
-	(*v11.Notifications)(nil),              // 64: spex.types.v1.Notifications
-	(v11.ReportKind)(0),                    // 65: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 66: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 67: spex.v1.ReportGap
+	(*SlotSpan)(nil),                       // 9: spex.peer.v1.SlotSpan
+	(*ForwardResponse)(nil),                // 10: spex.peer.v1.ForwardResponse
+	(*ProposeRequest)(nil),                 // 11: spex.peer.v1.ProposeRequest
+	(*ProposeResponse)(nil),                // 12: spex.peer.v1.ProposeResponse
+	(*ReadIndexRequest)(nil),               // 13: spex.peer.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),              // 14: spex.peer.v1.ReadIndexResponse
+	(*ConfirmRequest)(nil),                 // 15: spex.peer.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),                // 16: spex.peer.v1.ConfirmResponse
+	(*PledgeRequest)(nil),                  // 17: spex.peer.v1.PledgeRequest
+	(*PledgeResponse)(nil),                 // 18: spex.peer.v1.PledgeResponse
+	(*JoinRequest)(nil),                    // 19: spex.peer.v1.JoinRequest
+	(*JoinResponse)(nil),                   // 20: spex.peer.v1.JoinResponse
+	(*StatusRequest)(nil),                  // 21: spex.peer.v1.StatusRequest
+	(*StatusResponse)(nil),                 // 22: spex.peer.v1.StatusResponse
+	(*GroupStatus)(nil),                    // 23: spex.peer.v1.GroupStatus
+	(*ReadReportsRequest)(nil),             // 24: spex.peer.v1.ReadReportsRequest
+	(*ReadReportsResponse)(nil),            // 25: spex.peer.v1.ReadReportsResponse
+	(*ChangeMembershipRequest)(nil),        // 26: spex.peer.v1.ChangeMembershipRequest
+	(*ChangeMembershipResponse)(nil),       // 27: spex.peer.v1.ChangeMembershipResponse
+	(*PlacementRequest)(nil),               // 28: spex.peer.v1.PlacementRequest
+	(*PlacementResponse)(nil),              // 29: spex.peer.v1.PlacementResponse
+	(*PlacementChange)(nil),                // 30: spex.peer.v1.PlacementChange
+	(*PlacementWait)(nil),                  // 31: spex.peer.v1.PlacementWait
+	(*ReadStateRequest)(nil),               // 32: spex.peer.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),              // 33: spex.peer.v1.ReadStateResponse
+	(*v1.InitInstanceRequest)(nil),         // 34: spex.v1.InitInstanceRequest
+	(*v1.DeleteInstanceRequest)(nil),       // 35: spex.v1.DeleteInstanceRequest
+	(*v1.GetInstanceRequest)(nil),          // 36: spex.v1.GetInstanceRequest
+	(*v1.GetHistoryRequest)(nil),           // 37: spex.v1.GetHistoryRequest
+	(*v1.ListInstancesRequest)(nil),        // 38: spex.v1.ListInstancesRequest
+	(*v1.ListDeviationsRequest)(nil),       // 39: spex.v1.ListDeviationsRequest
+	(*v1.MockInstanceRequest)(nil),         // 40: spex.v1.MockInstanceRequest
+	(*v1.DeleteMatchingRequest)(nil),       // 41: spex.v1.DeleteMatchingRequest
+	(*v1.SendTestNotificationRequest)(nil), // 42: spex.v1.SendTestNotificationRequest
+	(*v1.MigrateInstancesRequest)(nil),     // 43: spex.v1.MigrateInstancesRequest
+	(*v1.CountInstancesRequest)(nil),       // 44: spex.v1.CountInstancesRequest
+	(*v11.Specification)(nil),              // 45: spex.types.v1.Specification
+	(*v12.Tally)(nil),                      // 46: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 47: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 48: spex.v1.TransitionResult
+	(*v12.Split)(nil),                      // 49: spex.state.v1.Split
+	(*v1.StepResponse)(nil),                // 50: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 51: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 52: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 53: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 54: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 55: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 56: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 57: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 58: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 59: spex.v1.MigrateInstancesResponse
+	(*v1.CountInstancesResponse)(nil),      // 60: spex.v1.CountInstancesResponse
+	(*v12.Command)(nil),                    // 61: spex.state.v1.Command
+	(*v11.ErrorDetail)(nil),                // 62: spex.types.v1.ErrorDetail
+	(*v12.Node)(nil),                       // 63: spex.state.v1.Node
+	(*v11.Space)(nil),                      // 64: spex.types.v1.Space
+	(*v11.Memory)(nil),                     // 65: spex.types.v1.Memory
+	(*v11.Notifications)(nil),              // 66: spex.types.v1.Notifications
+	(v11.ReportKind)(0),                    // 67: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 68: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 69: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
 	4,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
-	33, // 2: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
-	7,  // 3: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
-	34, // 4: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
-	35, // 5: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
-	36, // 6: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
-	37, // 7: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
-	38, // 8: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
-	39, // 9: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
-	40, // 10: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
-	23, // 11: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
-	5,  // 12: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
-	41, // 13: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
-	3,  // 14: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
-	42, // 15: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
-	43, // 16: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
-	44, // 17: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
-	45, // 18: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	46, // 19: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	47, // 20: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	48, // 21: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
-	8,  // 22: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	49, // 23: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	50, // 24: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	51, // 25: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	52, // 26: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	53, // 27: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	54, // 28: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	24, // 29: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
-	6,  // 30: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	55, // 31: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	56, // 32: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
-	57, // 33: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
-	58, // 34: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
-	1,  // 35: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	59, // 36: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	60, // 37: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
-	1,  // 38: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 39: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 40: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 41: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	61, // 42: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
-	1,  // 43: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
-	22, // 44: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	62, // 45: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	63, // 46: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	64, // 47: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	65, // 48: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	66, // 49: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	67, // 50: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 51: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 52: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 53: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	29, // 54: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	29, // 55: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	29, // 56: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	30, // 57: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 58: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 59: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	10, // 60: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	12, // 61: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	14, // 62: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	16, // 63: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	18, // 64: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	20, // 65: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	25, // 66: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	27, // 67: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	31, // 68: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	9,  // 69: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	11, // 70: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	13, // 71: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	15, // 72: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	17, // 73: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	19, // 74: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	21, // 75: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	26, // 76: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	28, // 77: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	32, // 78: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	69, // [69:79] is the sub-list for method output_type
-	59, // [59:69] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	9,  // 2: spex.peer.v1.ForwardRequest.slots:type_name -> spex.peer.v1.SlotSpan
+	34, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
+	7,  // 4: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
+	35, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
+	36, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
+	37, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
+	38, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
+	39, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
+	40, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
+	41, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
+	24, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
+	5,  // 13: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
+	42, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
+	3,  // 15: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
+	43, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
+	44, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
+	45, // 18: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	46, // 19: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	47, // 20: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	48, // 21: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	49, // 22: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
+	50, // 23: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	8,  // 24: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
+	51, // 25: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	52, // 26: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	53, // 27: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	54, // 28: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	55, // 29: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	56, // 30: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	25, // 31: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	6,  // 32: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
+	57, // 33: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	58, // 34: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	59, // 35: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	60, // 36: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
+	1,  // 37: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
+	61, // 38: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	62, // 39: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	1,  // 40: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 41: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 42: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 43: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
+	63, // 44: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	1,  // 45: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
+	23, // 46: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
+	64, // 47: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	65, // 48: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	66, // 49: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	67, // 50: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	68, // 51: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	69, // 52: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 53: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 54: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 55: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	30, // 56: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	30, // 57: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	30, // 58: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	31, // 59: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 60: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 61: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	11, // 62: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	13, // 63: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	15, // 64: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	17, // 65: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	19, // 66: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	21, // 67: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	26, // 68: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	28, // 69: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	32, // 70: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	10, // 71: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	12, // 72: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	14, // 73: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	16, // 74: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	18, // 75: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	20, // 76: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	22, // 77: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	27, // 78: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	29, // 79: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	33, // 80: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	71, // [71:81] is the sub-list for method output_type
+	61, // [61:71] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -3276,7 +3358,7 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardRequest_Migrate)(nil),
 		(*ForwardRequest_Count)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[8].OneofWrappers = []any{
+	file_spex_peer_v1_peer_proto_msgTypes[9].OneofWrappers = []any{
 		(*ForwardResponse_Init)(nil),
 		(*ForwardResponse_Steps)(nil),
 		(*ForwardResponse_Delete)(nil),
@@ -3292,15 +3374,15 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardResponse_Migrate)(nil),
 		(*ForwardResponse_Count)(nil),
 	}
-	file_spex_peer_v1_peer_proto_msgTypes[20].OneofWrappers = []any{}
-	file_spex_peer_v1_peer_proto_msgTypes[22].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[21].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_peer_v1_peer_proto_rawDesc), len(file_spex_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -298,6 +298,7 @@ type Command struct {
 	//	*Command_EndHold
 	//	*Command_FollowRestore
 	//	*Command_MigrateInstances
+	//	*Command_SplitShard
 	//	*Command_FormCluster
 	//	*Command_RegisterNode
 	//	*Command_MarkShardFormed
@@ -326,6 +327,9 @@ type Command struct {
 	//	*Command_EndRestore
 	//	*Command_RecordBackup
 	//	*Command_KeepNote
+	//	*Command_SetShards
+	//	*Command_BeginSplit
+	//	*Command_FinishSplit
 	//	*Command_BeginMigration
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -558,6 +562,15 @@ func (x *Command) GetMigrateInstances() *MigrateInstances {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_MigrateInstances); ok {
 			return x.MigrateInstances
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSplitShard() *Split {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SplitShard); ok {
+			return x.SplitShard
 		}
 	}
 	return nil
@@ -815,6 +828,33 @@ func (x *Command) GetKeepNote() *Note {
 	return nil
 }
 
+func (x *Command) GetSetShards() *SetShards {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetShards); ok {
+			return x.SetShards
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetBeginSplit() *Split {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_BeginSplit); ok {
+			return x.BeginSplit
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetFinishSplit() *Split {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_FinishSplit); ok {
+			return x.FinishSplit
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetBeginMigration() *SpecKey {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_BeginMigration); ok {
@@ -908,6 +948,10 @@ type Command_FollowRestore struct {
 
 type Command_MigrateInstances struct {
 	MigrateInstances *MigrateInstances `protobuf:"bytes,520,opt,name=migrate_instances,json=migrateInstances,proto3,oneof"`
+}
+
+type Command_SplitShard struct {
+	SplitShard *Split `protobuf:"bytes,800,opt,name=split_shard,json=splitShard,proto3,oneof"`
 }
 
 type Command_FormCluster struct {
@@ -1023,6 +1067,18 @@ type Command_KeepNote struct {
 	KeepNote *Note `protobuf:"bytes,220,opt,name=keep_note,json=keepNote,proto3,oneof"`
 }
 
+type Command_SetShards struct {
+	SetShards *SetShards `protobuf:"bytes,801,opt,name=set_shards,json=setShards,proto3,oneof"`
+}
+
+type Command_BeginSplit struct {
+	BeginSplit *Split `protobuf:"bytes,802,opt,name=begin_split,json=beginSplit,proto3,oneof"`
+}
+
+type Command_FinishSplit struct {
+	FinishSplit *Split `protobuf:"bytes,803,opt,name=finish_split,json=finishSplit,proto3,oneof"`
+}
+
 type Command_BeginMigration struct {
 	// For the audit log only.
 	BeginMigration *SpecKey `protobuf:"bytes,521,opt,name=begin_migration,json=beginMigration,proto3,oneof"`
@@ -1067,6 +1123,8 @@ func (*Command_EndHold) isCommand_Kind() {}
 func (*Command_FollowRestore) isCommand_Kind() {}
 
 func (*Command_MigrateInstances) isCommand_Kind() {}
+
+func (*Command_SplitShard) isCommand_Kind() {}
 
 func (*Command_FormCluster) isCommand_Kind() {}
 
@@ -1123,6 +1181,12 @@ func (*Command_EndRestore) isCommand_Kind() {}
 func (*Command_RecordBackup) isCommand_Kind() {}
 
 func (*Command_KeepNote) isCommand_Kind() {}
+
+func (*Command_SetShards) isCommand_Kind() {}
+
+func (*Command_BeginSplit) isCommand_Kind() {}
+
+func (*Command_FinishSplit) isCommand_Kind() {}
 
 func (*Command_BeginMigration) isCommand_Kind() {}
 
@@ -5821,6 +5885,157 @@ func (x *ErasedInstance) GetIncarnation() uint64 {
 	return 0
 }
 
+// SetShards sets how many shards the cluster should have.
+type SetShards struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shards        uint32                 `protobuf:"varint,1,opt,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetShards) Reset() {
+	*x = SetShards{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetShards) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetShards) ProtoMessage() {}
+
+func (x *SetShards) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetShards.ProtoReflect.Descriptor instead.
+func (*SetShards) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *SetShards) GetShards() uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return 0
+}
+
+// Split gives the last slots of a shard, the parent, to a new shard, the child. As begin_split it makes the catalog note
+// the split; as split_shard it divides the parent; as finish_split it makes the catalog publish the child.
+type Split struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Parent uint32                 `protobuf:"varint,1,opt,name=parent,proto3" json:"parent,omitempty"`
+	Child  uint32                 `protobuf:"varint,2,opt,name=child,proto3" json:"child,omitempty"`
+	// The parent keeps the slots from parent_first up to first, and the child gets those from first up to end. Neither has
+	// the upper bound.
+	ParentFirst uint32 `protobuf:"varint,3,opt,name=parent_first,json=parentFirst,proto3" json:"parent_first,omitempty"`
+	First       uint32 `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
+	End         uint32 `protobuf:"varint,5,opt,name=end,proto3" json:"end,omitempty"`
+	// The first voters of the child, which the parent's leader chooses.
+	Voters []string `protobuf:"bytes,6,rep,name=voters,proto3" json:"voters,omitempty"`
+	// The parent's log entry that divided it, and the id of the parent's newest report after that entry.
+	Index         uint64 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`
+	LastReport    uint64 `protobuf:"varint,8,opt,name=last_report,json=lastReport,proto3" json:"last_report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Split) Reset() {
+	*x = Split{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Split) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Split) ProtoMessage() {}
+
+func (x *Split) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Split.ProtoReflect.Descriptor instead.
+func (*Split) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *Split) GetParent() uint32 {
+	if x != nil {
+		return x.Parent
+	}
+	return 0
+}
+
+func (x *Split) GetChild() uint32 {
+	if x != nil {
+		return x.Child
+	}
+	return 0
+}
+
+func (x *Split) GetParentFirst() uint32 {
+	if x != nil {
+		return x.ParentFirst
+	}
+	return 0
+}
+
+func (x *Split) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Split) GetEnd() uint32 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *Split) GetVoters() []string {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
+func (x *Split) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Split) GetLastReport() uint64 {
+	if x != nil {
+		return x.LastReport
+	}
+	return 0
+}
+
 var File_spex_state_v1_command_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_command_proto_rawDesc = "" +
@@ -5829,7 +6044,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xcb\x1b\n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xb7\x1d\n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
 	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12)\n" +
@@ -5854,7 +6069,9 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x12drop_specification\x18n \x01(\v2 .spex.state.v1.DropSpecificationH\x00R\x11dropSpecification\x124\n" +
 	"\bend_hold\x18\xb4\x01 \x01(\v2\x16.spex.state.v1.EndHoldH\x00R\aendHold\x12@\n" +
 	"\x0efollow_restore\x18\xad\x02 \x01(\v2\x16.spex.state.v1.RestoreH\x00R\rfollowRestore\x12O\n" +
-	"\x11migrate_instances\x18\x88\x04 \x01(\v2\x1f.spex.state.v1.MigrateInstancesH\x00R\x10migrateInstances\x12?\n" +
+	"\x11migrate_instances\x18\x88\x04 \x01(\v2\x1f.spex.state.v1.MigrateInstancesH\x00R\x10migrateInstances\x128\n" +
+	"\vsplit_shard\x18\xa0\x06 \x01(\v2\x14.spex.state.v1.SplitH\x00R\n" +
+	"splitShard\x12?\n" +
 	"\fform_cluster\x18( \x01(\v2\x1a.spex.state.v1.FormClusterH\x00R\vformCluster\x12B\n" +
 	"\rregister_node\x18) \x01(\v2\x1b.spex.state.v1.RegisterNodeH\x00R\fregisterNode\x12L\n" +
 	"\x11mark_shard_formed\x18* \x01(\v2\x1e.spex.state.v1.MarkShardFormedH\x00R\x0fmarkShardFormed\x12T\n" +
@@ -5885,7 +6102,12 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vend_restore\x18\xaf\x02 \x01(\v2\x19.spex.state.v1.EndRestoreH\x00R\n" +
 	"endRestore\x12=\n" +
 	"\rrecord_backup\x18\xb0\x02 \x01(\v2\x15.spex.state.v1.BackupH\x00R\frecordBackup\x123\n" +
-	"\tkeep_note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\bkeepNote\x12B\n" +
+	"\tkeep_note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\bkeepNote\x12:\n" +
+	"\n" +
+	"set_shards\x18\xa1\x06 \x01(\v2\x18.spex.state.v1.SetShardsH\x00R\tsetShards\x128\n" +
+	"\vbegin_split\x18\xa2\x06 \x01(\v2\x14.spex.state.v1.SplitH\x00R\n" +
+	"beginSplit\x12:\n" +
+	"\ffinish_split\x18\xa3\x06 \x01(\v2\x14.spex.state.v1.SplitH\x00R\vfinishSplit\x12B\n" +
 	"\x0fbegin_migration\x18\x89\x04 \x01(\v2\x16.spex.state.v1.SpecKeyH\x00R\x0ebeginMigrationB\x06\n" +
 	"\x04kind\"}\n" +
 	"\x10MigrateInstances\x12*\n" +
@@ -6264,7 +6486,19 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\tinstances\x18\x03 \x03(\v2\x1d.spex.state.v1.ErasedInstanceR\tinstances\"B\n" +
 	"\x0eErasedInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\x04R\vincarnation*\xa4\x01\n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"#\n" +
+	"\tSetShards\x12\x16\n" +
+	"\x06shards\x18\x01 \x01(\rR\x06shards\"\xcf\x01\n" +
+	"\x05Split\x12\x16\n" +
+	"\x06parent\x18\x01 \x01(\rR\x06parent\x12\x14\n" +
+	"\x05child\x18\x02 \x01(\rR\x05child\x12!\n" +
+	"\fparent_first\x18\x03 \x01(\rR\vparentFirst\x12\x14\n" +
+	"\x05first\x18\x04 \x01(\rR\x05first\x12\x10\n" +
+	"\x03end\x18\x05 \x01(\rR\x03end\x12\x16\n" +
+	"\x06voters\x18\x06 \x03(\tR\x06voters\x12\x14\n" +
+	"\x05index\x18\a \x01(\x04R\x05index\x12\x1f\n" +
+	"\vlast_report\x18\b \x01(\x04R\n" +
+	"lastReport*\xa4\x01\n" +
 	"\tNodeState\x12\x1a\n" +
 	"\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11NODE_STATE_ACTIVE\x10\x01\x12\x17\n" +
@@ -6291,7 +6525,7 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
@@ -6368,16 +6602,18 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(*Note)(nil),                   // 72: spex.state.v1.Note
 	(*Erasure)(nil),                // 73: spex.state.v1.Erasure
 	(*ErasedInstance)(nil),         // 74: spex.state.v1.ErasedInstance
-	nil,                            // 75: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 76: spex.state.v1.MockInstance.MetaEntry
-	(*v1.Position)(nil),            // 77: spex.types.v1.Position
-	(*v1.Judgement)(nil),           // 78: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 79: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 80: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 81: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 82: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 83: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 84: spex.types.v1.Grant
+	(*SetShards)(nil),              // 75: spex.state.v1.SetShards
+	(*Split)(nil),                  // 76: spex.state.v1.Split
+	nil,                            // 77: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 78: spex.state.v1.MockInstance.MetaEntry
+	(*v1.Position)(nil),            // 79: spex.types.v1.Position
+	(*v1.Judgement)(nil),           // 80: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 81: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 82: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 83: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 84: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 85: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 86: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
@@ -6401,116 +6637,120 @@ var file_spex_state_v1_command_proto_depIdxs = []int32{
 	14,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
 	68,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
 	5,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	35,  // 21: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	42,  // 22: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	43,  // 23: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	49,  // 24: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	53,  // 25: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	54,  // 26: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	59,  // 27: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	61,  // 28: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	63,  // 29: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	56,  // 30: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	57,  // 31: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	58,  // 32: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	37,  // 33: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	38,  // 34: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	44,  // 35: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	45,  // 36: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	46,  // 37: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	47,  // 38: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	48,  // 39: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	50,  // 40: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	51,  // 41: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	60,  // 42: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	65,  // 43: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	66,  // 44: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	68,  // 45: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	69,  // 46: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	71,  // 47: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	72,  // 48: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	21,  // 49: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
-	21,  // 50: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 51: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
-	10,  // 52: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	75,  // 53: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	10,  // 54: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	13,  // 55: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
-	2,   // 56: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	77,  // 57: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	77,  // 58: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	10,  // 59: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	10,  // 60: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	76,  // 61: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	10,  // 62: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	16,  // 63: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	78,  // 64: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	16,  // 65: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	16,  // 66: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	10,  // 67: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	79,  // 68: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	22,  // 69: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	79,  // 70: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	80,  // 71: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	23,  // 72: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	25,  // 73: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	26,  // 74: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	21,  // 75: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	9,   // 76: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	81,  // 77: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	21,  // 78: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	9,   // 79: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	21,  // 80: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	81,  // 81: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	21,  // 82: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	21,  // 83: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	79,  // 84: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	34,  // 85: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	82,  // 86: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	16,  // 87: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	40,  // 88: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	41,  // 89: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	39,  // 90: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	36,  // 91: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	21,  // 92: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	40,  // 93: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 94: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	9,   // 95: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	9,   // 96: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	80,  // 97: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	79,  // 98: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	79,  // 99: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	9,   // 100: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	79,  // 101: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	79,  // 102: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	79,  // 103: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	21,  // 104: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	79,  // 105: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	21,  // 106: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	79,  // 107: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	21,  // 108: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	21,  // 109: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	81,  // 110: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	21,  // 111: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	9,   // 112: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	33,  // 113: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	62,  // 114: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	21,  // 115: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	21,  // 116: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	21,  // 117: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	79,  // 118: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	83,  // 119: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	84,  // 120: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	64,  // 121: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 122: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	36,  // 123: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	9,   // 124: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	74,  // 125: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	126, // [126:126] is the sub-list for method output_type
-	126, // [126:126] is the sub-list for method input_type
-	126, // [126:126] is the sub-list for extension type_name
-	126, // [126:126] is the sub-list for extension extendee
-	0,   // [0:126] is the sub-list for field type_name
+	76,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
+	35,  // 22: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	42,  // 23: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	43,  // 24: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	49,  // 25: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	53,  // 26: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	54,  // 27: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	59,  // 28: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	61,  // 29: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	63,  // 30: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	56,  // 31: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	57,  // 32: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	58,  // 33: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	37,  // 34: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	38,  // 35: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	44,  // 36: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	45,  // 37: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	46,  // 38: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	47,  // 39: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	48,  // 40: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	50,  // 41: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	51,  // 42: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	60,  // 43: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	65,  // 44: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	66,  // 45: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	68,  // 46: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	69,  // 47: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	71,  // 48: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	72,  // 49: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	75,  // 50: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	76,  // 51: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	76,  // 52: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	21,  // 53: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	21,  // 54: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	6,   // 55: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	10,  // 56: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	77,  // 57: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	10,  // 58: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	13,  // 59: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
+	2,   // 60: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	79,  // 61: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	79,  // 62: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	10,  // 63: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	10,  // 64: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	78,  // 65: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	10,  // 66: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	16,  // 67: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	80,  // 68: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	16,  // 69: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	16,  // 70: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	10,  // 71: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	81,  // 72: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	22,  // 73: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	81,  // 74: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	82,  // 75: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	23,  // 76: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	25,  // 77: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	26,  // 78: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	21,  // 79: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	9,   // 80: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	83,  // 81: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	21,  // 82: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	9,   // 83: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	21,  // 84: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	83,  // 85: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	21,  // 86: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 87: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	81,  // 88: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	34,  // 89: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	84,  // 90: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	16,  // 91: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	40,  // 92: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	41,  // 93: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	39,  // 94: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	36,  // 95: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	21,  // 96: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	40,  // 97: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 98: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	9,   // 99: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	9,   // 100: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	82,  // 101: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	81,  // 102: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	81,  // 103: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	9,   // 104: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	81,  // 105: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	81,  // 106: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	81,  // 107: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	21,  // 108: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	81,  // 109: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	21,  // 110: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	81,  // 111: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	21,  // 112: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 113: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	83,  // 114: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	21,  // 115: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	9,   // 116: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	33,  // 117: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	62,  // 118: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	21,  // 119: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	21,  // 120: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	21,  // 121: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	81,  // 122: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	85,  // 123: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	86,  // 124: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	64,  // 125: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 126: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	36,  // 127: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	9,   // 128: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	74,  // 129: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	130, // [130:130] is the sub-list for method output_type
+	130, // [130:130] is the sub-list for method input_type
+	130, // [130:130] is the sub-list for extension type_name
+	130, // [130:130] is the sub-list for extension extendee
+	0,   // [0:130] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -6539,6 +6779,7 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_EndHold)(nil),
 		(*Command_FollowRestore)(nil),
 		(*Command_MigrateInstances)(nil),
+		(*Command_SplitShard)(nil),
 		(*Command_FormCluster)(nil),
 		(*Command_RegisterNode)(nil),
 		(*Command_MarkShardFormed)(nil),
@@ -6567,6 +6808,9 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_EndRestore)(nil),
 		(*Command_RecordBackup)(nil),
 		(*Command_KeepNote)(nil),
+		(*Command_SetShards)(nil),
+		(*Command_BeginSplit)(nil),
+		(*Command_FinishSplit)(nil),
 		(*Command_BeginMigration)(nil),
 	}
 	file_spex_state_v1_command_proto_msgTypes[6].OneofWrappers = []any{
@@ -6581,7 +6825,7 @@ func file_spex_state_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   74,
+			NumMessages:   76,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -589,8 +589,14 @@ type ShardHeader struct {
 	// The highest feature level of an entry so far, by which the shard applies all later ones; 0 below level 5.
 	FeatureLevel uint32 `protobuf:"varint,232,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	// The newest erasure that the state reflects, and the last log entry that may name something erased.
-	Erasure       uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
-	ErasureIndex  uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
+	Erasure      uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	ErasureIndex uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
+	// The split that made the shard, and those in which it gave slots away, the oldest first. They say which slots it
+	// owns. A shard without any has all that the cluster gave it when it was formed.
+	Origin *Split   `protobuf:"bytes,800,opt,name=origin,proto3" json:"origin,omitempty"`
+	Splits []*Split `protobuf:"bytes,801,rep,name=splits,proto3" json:"splits,omitempty"`
+	// The split that the last entry began: the state still has both halves.
+	Dividing      *Split `protobuf:"bytes,802,opt,name=dividing,proto3" json:"dividing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -751,6 +757,27 @@ func (x *ShardHeader) GetErasureIndex() uint64 {
 	return 0
 }
 
+func (x *ShardHeader) GetOrigin() *Split {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *ShardHeader) GetSplits() []*Split {
+	if x != nil {
+		return x.Splits
+	}
+	return nil
+}
+
+func (x *ShardHeader) GetDividing() *Split {
+	if x != nil {
+		return x.Dividing
+	}
+	return nil
+}
+
 type CatalogHeader struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	AppliedIndex uint64                 `protobuf:"varint,1,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
@@ -771,8 +798,13 @@ type CatalogHeader struct {
 	Restore         *Restore `protobuf:"bytes,300,opt,name=restore,proto3" json:"restore,omitempty"`
 	LastBackup      *Backup  `protobuf:"bytes,301,opt,name=last_backup,json=lastBackup,proto3" json:"last_backup,omitempty"`
 	// As in ShardHeader.
-	Erasure       uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
-	ErasureIndex  uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
+	Erasure      uint64 `protobuf:"varint,400,opt,name=erasure,proto3" json:"erasure,omitempty"`
+	ErasureIndex uint64 `protobuf:"varint,401,opt,name=erasure_index,json=erasureIndex,proto3" json:"erasure_index,omitempty"`
+	// 0 until somebody asks for more shards.
+	WantedShards uint32 `protobuf:"varint,800,opt,name=wanted_shards,json=wantedShards,proto3" json:"wanted_shards,omitempty"`
+	// The finished splits, the oldest first, and the one that is under way.
+	Splits        []*Split `protobuf:"bytes,801,rep,name=splits,proto3" json:"splits,omitempty"`
+	Splitting     *Split   `protobuf:"bytes,802,opt,name=splitting,proto3" json:"splitting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -931,6 +963,27 @@ func (x *CatalogHeader) GetErasureIndex() uint64 {
 		return x.ErasureIndex
 	}
 	return 0
+}
+
+func (x *CatalogHeader) GetWantedShards() uint32 {
+	if x != nil {
+		return x.WantedShards
+	}
+	return 0
+}
+
+func (x *CatalogHeader) GetSplits() []*Split {
+	if x != nil {
+		return x.Splits
+	}
+	return nil
+}
+
+func (x *CatalogHeader) GetSplitting() *Split {
+	if x != nil {
+		return x.Splitting
+	}
+	return nil
 }
 
 type StageRecord struct {
@@ -4043,7 +4096,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\aerasure\x18\x90\x03 \x01(\v2\x1d.spex.state.v1.PendingErasureH\x00R\aerasure\x12I\n" +
 	"\x0ferased_requests\x18\x91\x03 \x01(\v2\x1d.spex.state.v1.ErasedRequestsH\x00R\x0eerasedRequests\x126\n" +
 	"\x06source\x18\xd8\x04 \x01(\v2\x1b.spex.state.v1.SourceRecordH\x00R\x06sourceB\x06\n" +
-	"\x04kind\"\xc5\x05\n" +
+	"\x04kind\"\xd6\x06\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -4067,7 +4120,10 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x14lost_timeout_reports\x18\xe7\x01 \x01(\x04R\x12lostTimeoutReports\x12$\n" +
 	"\rfeature_level\x18\xe8\x01 \x01(\rR\ffeatureLevel\x12\x19\n" +
 	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\x12$\n" +
-	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndex\"\xc3\x05\n" +
+	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndex\x12-\n" +
+	"\x06origin\x18\xa0\x06 \x01(\v2\x14.spex.state.v1.SplitR\x06origin\x12-\n" +
+	"\x06splits\x18\xa1\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x121\n" +
+	"\bdividing\x18\xa2\x06 \x01(\v2\x14.spex.state.v1.SplitR\bdividing\"\xcd\x06\n" +
 	"\rCatalogHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -4089,7 +4145,10 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vlast_backup\x18\xad\x02 \x01(\v2\x15.spex.state.v1.BackupR\n" +
 	"lastBackup\x12\x19\n" +
 	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\x12$\n" +
-	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndexJ\x04\bP\x10Q\"\x90\x01\n" +
+	"\rerasure_index\x18\x91\x03 \x01(\x04R\ferasureIndex\x12$\n" +
+	"\rwanted_shards\x18\xa0\x06 \x01(\rR\fwantedShards\x12-\n" +
+	"\x06splits\x18\xa1\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x123\n" +
+	"\tsplitting\x18\xa2\x06 \x01(\v2\x14.spex.state.v1.SplitR\tsplittingJ\x04\bP\x10Q\"\x90\x01\n" +
 	"\vStageRecord\x12\x1b\n" +
 	"\tupload_id\x18\x01 \x01(\fR\buploadId\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x14\n" +
@@ -4466,35 +4525,36 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*Change)(nil),              // 40: spex.state.v1.Change
 	(*Note)(nil),                // 41: spex.state.v1.Note
 	(*Restore)(nil),             // 42: spex.state.v1.Restore
-	(*SlotRange)(nil),           // 43: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 44: spex.state.v1.Settings
-	(*Backup)(nil),              // 45: spex.state.v1.Backup
-	(*SpecKey)(nil),             // 46: spex.state.v1.SpecKey
-	(*v1.Specification)(nil),    // 47: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 48: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 49: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 50: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 51: spex.state.v1.VersionedTransition
-	(*v1.Transition)(nil),       // 52: spex.types.v1.Transition
-	(v1.Verdict)(0),             // 53: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 54: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 55: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 56: spex.types.v1.Consequences
-	(*Key)(nil),                 // 57: spex.state.v1.Key
-	(*v1.Position)(nil),         // 58: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 59: spex.types.v1.ErrorPolicy
-	(v1.LossReason)(0),          // 60: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 61: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 62: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 63: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 64: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 65: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 66: spex.types.v1.Effect
-	(*Step)(nil),                // 67: spex.state.v1.Step
-	(v1.ReportKind)(0),          // 68: spex.types.v1.ReportKind
-	(v1.ModelEventKind)(0),      // 69: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 70: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 71: spex.state.v1.Erasure
+	(*Split)(nil),               // 43: spex.state.v1.Split
+	(*SlotRange)(nil),           // 44: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 45: spex.state.v1.Settings
+	(*Backup)(nil),              // 46: spex.state.v1.Backup
+	(*SpecKey)(nil),             // 47: spex.state.v1.SpecKey
+	(*v1.Specification)(nil),    // 48: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 49: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 50: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 51: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 52: spex.state.v1.VersionedTransition
+	(*v1.Transition)(nil),       // 53: spex.types.v1.Transition
+	(v1.Verdict)(0),             // 54: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 55: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 56: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 57: spex.types.v1.Consequences
+	(*Key)(nil),                 // 58: spex.state.v1.Key
+	(*v1.Position)(nil),         // 59: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 60: spex.types.v1.ErrorPolicy
+	(v1.LossReason)(0),          // 61: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 62: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 63: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 64: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 65: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 66: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 67: spex.types.v1.Effect
+	(*Step)(nil),                // 68: spex.state.v1.Step
+	(v1.ReportKind)(0),          // 69: spex.types.v1.ReportKind
+	(v1.ModelEventKind)(0),      // 70: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 71: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 72: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	2,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -4525,88 +4585,93 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	35,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
 	14,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	42,  // 27: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	43,  // 28: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	44,  // 29: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	42,  // 30: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	45,  // 31: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	46,  // 32: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	47,  // 33: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	48,  // 34: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	49,  // 35: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	6,   // 36: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	50,  // 37: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	0,   // 38: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	51,  // 39: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	52,  // 40: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	53,  // 41: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	54,  // 42: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	54,  // 43: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	55,  // 44: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	19,  // 45: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	56,  // 46: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10,  // 47: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	52,  // 48: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	57,  // 49: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	46,  // 50: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	11,  // 51: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	19,  // 52: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	18,  // 53: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	16,  // 54: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	15,  // 55: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	13,  // 56: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	58,  // 57: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	13,  // 58: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	19,  // 59: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	52,  // 60: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	59,  // 61: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	17,  // 62: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	52,  // 63: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	60,  // 64: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	61,  // 65: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	52,  // 66: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	53,  // 67: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	62,  // 68: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	63,  // 69: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	64,  // 70: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	65,  // 71: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	20,  // 72: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	53,  // 73: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	66,  // 74: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	22,  // 75: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	54,  // 76: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	46,  // 77: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 78: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	19,  // 79: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	57,  // 80: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	26,  // 81: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	67,  // 82: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	46,  // 83: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	54,  // 84: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	52,  // 85: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	62,  // 86: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	68,  // 87: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	48,  // 88: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	19,  // 89: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	55,  // 90: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	63,  // 91: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	18,  // 92: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	64,  // 93: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	46,  // 94: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	47,  // 95: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	46,  // 96: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	48,  // 97: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	52,  // 98: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	69,  // 99: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	52,  // 100: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	70,  // 101: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 102: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	46,  // 103: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	71,  // 104: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	105, // [105:105] is the sub-list for method output_type
-	105, // [105:105] is the sub-list for method input_type
-	105, // [105:105] is the sub-list for extension type_name
-	105, // [105:105] is the sub-list for extension extendee
-	0,   // [0:105] is the sub-list for field type_name
+	43,  // 28: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	43,  // 29: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	43,  // 30: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	44,  // 31: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	45,  // 32: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	42,  // 33: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	46,  // 34: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	43,  // 35: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	43,  // 36: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	47,  // 37: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	48,  // 38: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	49,  // 39: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 40: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	6,   // 41: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	51,  // 42: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	0,   // 43: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	52,  // 44: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	53,  // 45: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	54,  // 46: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	55,  // 47: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	55,  // 48: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	56,  // 49: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	19,  // 50: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	57,  // 51: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	10,  // 52: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	53,  // 53: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	58,  // 54: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	47,  // 55: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	11,  // 56: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	19,  // 57: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	18,  // 58: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	16,  // 59: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	15,  // 60: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	13,  // 61: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	59,  // 62: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	13,  // 63: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	19,  // 64: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	53,  // 65: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	60,  // 66: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	17,  // 67: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	53,  // 68: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	61,  // 69: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	62,  // 70: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	53,  // 71: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	54,  // 72: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	63,  // 73: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	64,  // 74: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	65,  // 75: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	66,  // 76: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	20,  // 77: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	54,  // 78: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	67,  // 79: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	22,  // 80: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	55,  // 81: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	47,  // 82: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	53,  // 83: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	19,  // 84: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	58,  // 85: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	26,  // 86: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	68,  // 87: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	47,  // 88: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	55,  // 89: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	53,  // 90: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	63,  // 91: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	69,  // 92: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	49,  // 93: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	19,  // 94: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	56,  // 95: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	64,  // 96: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	18,  // 97: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	65,  // 98: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	47,  // 99: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	48,  // 100: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	47,  // 101: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	49,  // 102: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	53,  // 103: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	70,  // 104: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	53,  // 105: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	71,  // 106: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 107: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	47,  // 108: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	72,  // 109: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	110, // [110:110] is the sub-list for method output_type
+	110, // [110:110] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }

@@ -2848,7 +2848,9 @@ type ErrorDetail struct {
 	// For SEQUENCE_MISMATCH: the sequence number of the last step.
 	CurrentSeq uint64 `protobuf:"varint,6,opt,name=current_seq,json=currentSeq,proto3" json:"current_seq,omitempty"`
 	// True only if it is certain that the request was not applied.
-	NotApplied    bool `protobuf:"varint,7,opt,name=not_applied,json=notApplied,proto3" json:"not_applied,omitempty"`
+	NotApplied bool `protobuf:"varint,7,opt,name=not_applied,json=notApplied,proto3" json:"not_applied,omitempty"`
+	// Between nodes, for WRONG_TARGET: the shard to which a split has moved the instance.
+	MovedToShard  uint32 `protobuf:"varint,800,opt,name=moved_to_shard,json=movedToShard,proto3" json:"moved_to_shard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2930,6 +2932,13 @@ func (x *ErrorDetail) GetNotApplied() bool {
 		return x.NotApplied
 	}
 	return false
+}
+
+func (x *ErrorDetail) GetMovedToShard() uint32 {
+	if x != nil {
+		return x.MovedToShard
+	}
+	return 0
 }
 
 // Space is the disk space that a node's process can use. If total_inodes is 0, the file system does not count inodes.
@@ -3394,7 +3403,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04with\x18\x03 \x03(\v2\x19.spex.types.v1.TransitionR\x04with\x12 \n" +
 	"\vexplanation\x18\x04 \x01(\tR\vexplanation\x12#\n" +
 	"\rmodel_version\x18\x05 \x01(\x04R\fmodelVersion\x12'\n" +
-	"\x0fpending_version\x18\x06 \x01(\x04R\x0ependingVersion\"\xf2\x01\n" +
+	"\x0fpending_version\x18\x06 \x01(\x04R\x0ependingVersion\"\x99\x02\n" +
 	"\vErrorDetail\x12-\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x15.spex.types.v1.ReasonR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1b\n" +
@@ -3404,7 +3413,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\vcurrent_seq\x18\x06 \x01(\x04R\n" +
 	"currentSeq\x12\x1f\n" +
 	"\vnot_applied\x18\a \x01(\bR\n" +
-	"notApplied\"\xbc\x01\n" +
+	"notApplied\x12%\n" +
+	"\x0emoved_to_shard\x18\xa0\x06 \x01(\rR\fmovedToShard\"\xbc\x01\n" +
 	"\x05Space\x12/\n" +
 	"\x05level\x18\x01 \x01(\x0e2\x19.spex.types.v1.SpaceLevelR\x05level\x12\x1d\n" +
 	"\n" +

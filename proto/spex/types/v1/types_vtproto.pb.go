@@ -639,6 +639,13 @@ func (m *ErrorDetail) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.MovedToShard != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.MovedToShard))
+		i--
+		dAtA[i] = 0x32
+		i--
+		dAtA[i] = 0x80
+	}
 	if m.NotApplied {
 		i--
 		if m.NotApplied {
@@ -970,6 +977,9 @@ func (m *ErrorDetail) SizeVT() (n int) {
 	}
 	if m.NotApplied {
 		n += 2
+	}
+	if m.MovedToShard != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.MovedToShard))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2800,6 +2810,25 @@ func (m *ErrorDetail) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.NotApplied = bool(v != 0)
+		case 800:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MovedToShard", wireType)
+			}
+			m.MovedToShard = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.MovedToShard |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
