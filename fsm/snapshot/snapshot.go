@@ -51,37 +51,18 @@ func (v *View) Release() { v.records = nil }
 // WriteTo streams the view. It may be called any number of times before Release.
 func (v *View) WriteTo(w io.Writer) (int64, error) {
 	counted := &countingWriter{w: w}
-	out := bufio.NewWriterSize(counted, 64<<10)
-	sum := xxhash.New()
-	if _, err := out.WriteString(Magic); err != nil {
-		return counted.n, fmt.Errorf("write snapshot: %w", err)
-	}
-	var records uint64
+	out := NewWriter(counted)
 	var buf []byte
-	var length [binary.MaxVarintLen64]byte
 	err := v.records(func(r *statev1.Record) (err error) {
 		if buf, err = snaprecord.Append(buf[:0], r); err != nil {
 			return err
 		}
-		n := binary.PutUvarint(length[:], uint64(len(buf)))
-		records++
-		for _, part := range [][]byte{length[:n], buf} {
-			_, _ = sum.Write(part)
-			if _, err := out.Write(part); err != nil {
-				return err
-			}
-		}
-		return nil
+		return out.Record(buf)
 	})
+	if err == nil {
+		err = out.Close()
+	}
 	if err != nil {
-		return counted.n, fmt.Errorf("write snapshot: %w", err)
-	}
-	trailer := binary.BigEndian.AppendUint64([]byte{0}, records)
-	trailer = binary.BigEndian.AppendUint64(trailer, sum.Sum64())
-	if _, err := out.Write(trailer); err != nil {
-		return counted.n, fmt.Errorf("write snapshot: %w", err)
-	}
-	if err := out.Flush(); err != nil {
 		return counted.n, fmt.Errorf("write snapshot: %w", err)
 	}
 	return counted.n, nil
