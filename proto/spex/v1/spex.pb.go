@@ -7795,7 +7795,9 @@ type ReplicaStatus struct {
 	StateHashIndex uint64 `protobuf:"varint,8,opt,name=state_hash_index,json=stateHashIndex,proto3" json:"state_hash_index,omitempty"`
 	Error          string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
 	// Whether the replica has a vote in the group's configuration.
-	Voter         bool `protobuf:"varint,120,opt,name=voter,proto3" json:"voter,omitempty"`
+	Voter bool `protobuf:"varint,120,opt,name=voter,proto3" json:"voter,omitempty"`
+	// How far the replica is with a copy of the shard that it sends, receives or loads, for people. Empty if there is none.
+	Activity      string `protobuf:"bytes,500,opt,name=activity,proto3" json:"activity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7898,6 +7900,13 @@ func (x *ReplicaStatus) GetVoter() bool {
 		return x.Voter
 	}
 	return false
+}
+
+func (x *ReplicaStatus) GetActivity() string {
+	if x != nil {
+		return x.Activity
+	}
+	return ""
 }
 
 type ShardStatus struct {
@@ -10123,7 +10132,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05state\x18x \x01(\x0e2\x12.spex.v1.NodeStateR\x05state\x12\"\n" +
 	"\fhttp_address\x18\xd2\x01 \x01(\tR\vhttpAddress\x12C\n" +
 	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotifications\x12$\n" +
-	"\rfeature_level\x18\xac\x02 \x01(\rR\ffeatureLevel\"\xaa\x02\n" +
+	"\rfeature_level\x18\xac\x02 \x01(\rR\ffeatureLevel\"\xc7\x02\n" +
 	"\rReplicaStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1b\n" +
 	"\tnode_name\x18\x02 \x01(\tR\bnodeName\x12\x14\n" +
@@ -10135,7 +10144,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"state_hash\x18\a \x01(\tR\tstateHash\x12(\n" +
 	"\x10state_hash_index\x18\b \x01(\x04R\x0estateHashIndex\x12\x14\n" +
 	"\x05error\x18\t \x01(\tR\x05error\x12\x14\n" +
-	"\x05voter\x18x \x01(\bR\x05voter\"\xb8\x02\n" +
+	"\x05voter\x18x \x01(\bR\x05voter\x12\x1b\n" +
+	"\bactivity\x18\xf4\x03 \x01(\tR\bactivity\"\xb8\x02\n" +
 	"\vShardStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1f\n" +

@@ -2112,7 +2112,9 @@ type GroupStatus struct {
 	// Set on a leader that has applied the first command of its term.
 	Leading bool `protobuf:"varint,132,opt,name=leading,proto3" json:"leading,omitempty"`
 	// Set on a leader whose configuration is committed, with no change under way.
-	Settled       bool `protobuf:"varint,133,opt,name=settled,proto3" json:"settled,omitempty"`
+	Settled bool `protobuf:"varint,133,opt,name=settled,proto3" json:"settled,omitempty"`
+	// How far the replica is with a copy that it sends, receives or loads, for people.
+	Activity      string `protobuf:"bytes,500,opt,name=activity,proto3" json:"activity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2257,6 +2259,13 @@ func (x *GroupStatus) GetSettled() bool {
 		return x.Settled
 	}
 	return false
+}
+
+func (x *GroupStatus) GetActivity() string {
+	if x != nil {
+		return x.Activity
+	}
+	return ""
 }
 
 // ReadReportsRequest asks any replica of a shard for the reports after an id. If there
@@ -3073,7 +3082,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x0epurged_erasure\x18\x90\x03 \x01(\x04R\rpurgedErasure\x12 \n" +
 	"\vpurge_error\x18\x91\x03 \x01(\tR\n" +
 	"purgeErrorB\x15\n" +
-	"\x13_clock_offset_nanos\"\xd3\x03\n" +
+	"\x13_clock_offset_nanos\"\xf0\x03\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -3093,7 +3102,8 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x06voters\x18\x82\x01 \x03(\tR\x06voters\x12\x1d\n" +
 	"\tnonvoters\x18\x83\x01 \x03(\tR\tnonvoters\x12\x19\n" +
 	"\aleading\x18\x84\x01 \x01(\bR\aleading\x12\x19\n" +
-	"\asettled\x18\x85\x01 \x01(\bR\asettled\"\x8c\x02\n" +
+	"\asettled\x18\x85\x01 \x01(\bR\asettled\x12\x1b\n" +
+	"\bactivity\x18\xf4\x03 \x01(\tR\bactivity\"\x8c\x02\n" +
 	"\x12ReadReportsRequest\x12\x1e\n" +
 	"\bafter_id\x18\x01 \x01(\x04H\x00R\aafterId\x88\x01\x01\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +

@@ -1207,7 +1207,7 @@ type InstallSnapshotRequest struct {
 	Peers              []byte                 `protobuf:"bytes,8,opt,name=peers,proto3" json:"peers,omitempty"`
 	Configuration      []byte                 `protobuf:"bytes,9,opt,name=configuration,proto3" json:"configuration,omitempty"`
 	ConfigurationIndex uint64                 `protobuf:"varint,10,opt,name=configuration_index,json=configurationIndex,proto3" json:"configuration_index,omitempty"`
-	// The size of the snapshot that follows, in bytes.
+	// The size of the snapshot that follows, in bytes. From feature level 8 on it may be -1: the snapshot ends with the stream.
 	Size          int64 `protobuf:"varint,11,opt,name=size,proto3" json:"size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
