@@ -7620,7 +7620,9 @@ type NodeStatus struct {
 	// Absent if the node has no receiver of notifications.
 	Notifications *v1.Notifications `protobuf:"bytes,220,opt,name=notifications,proto3" json:"notifications,omitempty"`
 	// The highest feature level that the node supported when it last started; 0 from servers that do not tell.
-	FeatureLevel  uint32 `protobuf:"varint,300,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	FeatureLevel uint32 `protobuf:"varint,300,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
+	// The zone that the node was started with; empty if it has none.
+	Zone          string `protobuf:"bytes,650,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7779,6 +7781,13 @@ func (x *NodeStatus) GetFeatureLevel() uint32 {
 		return x.FeatureLevel
 	}
 	return 0
+}
+
+func (x *NodeStatus) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
 }
 
 type ReplicaStatus struct {
@@ -8035,8 +8044,12 @@ type GetStatusResponse struct {
 	PlacementPaused bool `protobuf:"varint,120,opt,name=placement_paused,json=placementPaused,proto3" json:"placement_paused,omitempty"`
 	// The node was started with --await-restore, and refuses programs until a restore has completed.
 	AwaitingRestore bool `protobuf:"varint,130,opt,name=awaiting_restore,json=awaitingRestore,proto3" json:"awaiting_restore,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The zones whose loss would leave a group without a majority. Empty if no node has a zone.
+	ZoneRisks []*ZoneRisk `protobuf:"bytes,650,rep,name=zone_risks,json=zoneRisks,proto3" json:"zone_risks,omitempty"`
+	// Absent if the cluster has enough shards for its nodes.
+	ShardAdvice   *ShardAdvice `protobuf:"bytes,651,opt,name=shard_advice,json=shardAdvice,proto3" json:"shard_advice,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -8139,6 +8152,166 @@ func (x *GetStatusResponse) GetAwaitingRestore() bool {
 	return false
 }
 
+func (x *GetStatusResponse) GetZoneRisks() []*ZoneRisk {
+	if x != nil {
+		return x.ZoneRisks
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetShardAdvice() *ShardAdvice {
+	if x != nil {
+		return x.ShardAdvice
+	}
+	return nil
+}
+
+// ZoneRisk names the groups that would have no majority without one zone.
+type ZoneRisk struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for the groups whose risk is not known, since a voter has no zone.
+	Zone string `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
+	// 0 is the catalog.
+	Shards []uint32 `protobuf:"varint,2,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	// The cluster has the nodes to end the risk, and moves replicas unless placement is paused.
+	Avoidable bool `protobuf:"varint,3,opt,name=avoidable,proto3" json:"avoidable,omitempty"`
+	// Sentences for people: what is at risk, why, and what to do.
+	Why           string `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ZoneRisk) Reset() {
+	*x = ZoneRisk{}
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ZoneRisk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ZoneRisk) ProtoMessage() {}
+
+func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
+func (*ZoneRisk) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+}
+
+func (x *ZoneRisk) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *ZoneRisk) GetShards() []uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+func (x *ZoneRisk) GetAvoidable() bool {
+	if x != nil {
+		return x.Avoidable
+	}
+	return false
+}
+
+func (x *ZoneRisk) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+// ShardAdvice says that the cluster has too few shards to give all its nodes an even share of the work.
+type ShardAdvice struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many shards the cluster should have.
+	Shards uint32 `protobuf:"varint,1,opt,name=shards,proto3" json:"shards,omitempty"`
+	// A sentence for people.
+	Why string `protobuf:"bytes,2,opt,name=why,proto3" json:"why,omitempty"`
+	// The command line that splits the shards.
+	Command string `protobuf:"bytes,3,opt,name=command,proto3" json:"command,omitempty"`
+	// The setting auto_split is on, so the cluster splits by itself.
+	Automatic     bool `protobuf:"varint,4,opt,name=automatic,proto3" json:"automatic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardAdvice) Reset() {
+	*x = ShardAdvice{}
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardAdvice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardAdvice) ProtoMessage() {}
+
+func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
+func (*ShardAdvice) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *ShardAdvice) GetShards() uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return 0
+}
+
+func (x *ShardAdvice) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+func (x *ShardAdvice) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *ShardAdvice) GetAutomatic() bool {
+	if x != nil {
+		return x.Automatic
+	}
+	return false
+}
+
 type GetVersionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -8147,7 +8320,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8159,7 +8332,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8172,7 +8345,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 type GetVersionResponse struct {
@@ -8190,7 +8363,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8202,7 +8375,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8215,7 +8388,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -8253,7 +8426,7 @@ func (x *GetVersionResponse) GetRestored() bool {
 	return false
 }
 
-// ClusterSettings limit the past data that the cluster keeps.
+// ClusterSettings limit the past data that the cluster keeps, and say whether it splits shards by itself.
 type ClusterSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How many reports of each of the two classes a shard keeps; see ReportKind.
@@ -8266,14 +8439,16 @@ type ClusterSettings struct {
 	Tombstones uint64 `protobuf:"varint,112,opt,name=tombstones,proto3" json:"tombstones,omitempty"`
 	// How many versions of a specification the cluster keeps with their models, the newest
 	// included. It keeps an older version as long as an instance or a tombstone refers to it.
-	SpecVersions  uint64 `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3" json:"spec_versions,omitempty"`
+	SpecVersions uint64 `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3" json:"spec_versions,omitempty"`
+	// Whether the cluster splits shards by itself when it has too few for its nodes.
+	AutoSplit     bool `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3" json:"auto_split,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8285,7 +8460,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8298,7 +8473,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -8329,6 +8504,13 @@ func (x *ClusterSettings) GetSpecVersions() uint64 {
 	return 0
 }
 
+func (x *ClusterSettings) GetAutoSplit() bool {
+	if x != nil {
+		return x.AutoSplit
+	}
+	return false
+}
+
 type GetSettingsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -8337,7 +8519,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8349,7 +8531,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8362,7 +8544,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 type GetSettingsResponse struct {
@@ -8376,7 +8558,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8388,7 +8570,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8401,7 +8583,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -8426,13 +8608,14 @@ type ChangeSettingsRequest struct {
 	RequestWindow   *durationpb.Duration   `protobuf:"bytes,111,opt,name=request_window,json=requestWindow,proto3" json:"request_window,omitempty"`
 	Tombstones      *uint64                `protobuf:"varint,112,opt,name=tombstones,proto3,oneof" json:"tombstones,omitempty"`
 	SpecVersions    *uint64                `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3,oneof" json:"spec_versions,omitempty"`
+	AutoSplit       *bool                  `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3,oneof" json:"auto_split,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8444,7 +8627,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8457,7 +8640,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -8488,6 +8671,13 @@ func (x *ChangeSettingsRequest) GetSpecVersions() uint64 {
 	return 0
 }
 
+func (x *ChangeSettingsRequest) GetAutoSplit() bool {
+	if x != nil && x.AutoSplit != nil {
+		return *x.AutoSplit
+	}
+	return false
+}
+
 type ChangeSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// All settings after the change.
@@ -8501,7 +8691,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8513,7 +8703,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8526,7 +8716,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -8570,7 +8760,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8582,7 +8772,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8595,7 +8785,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -8661,7 +8851,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8673,7 +8863,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8686,7 +8876,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -8725,7 +8915,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8737,7 +8927,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8750,7 +8940,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 type GetPlanResponse struct {
@@ -8767,15 +8957,17 @@ type GetPlanResponse struct {
 	Next []*PlanChange `protobuf:"bytes,5,rep,name=next,proto3" json:"next,omitempty"`
 	// All changes that lead to the intended placement if each of them succeeds and
 	// nothing else happens. The changes of one shard are made one after another.
-	Steps         []*PlanChange `protobuf:"bytes,6,rep,name=steps,proto3" json:"steps,omitempty"`
-	Waiting       []*PlanWait   `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Steps   []*PlanChange `protobuf:"bytes,6,rep,name=steps,proto3" json:"steps,omitempty"`
+	Waiting []*PlanWait   `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// Absent if the cluster has enough shards for its nodes.
+	ShardAdvice   *ShardAdvice `protobuf:"bytes,650,opt,name=shard_advice,json=shardAdvice,proto3" json:"shard_advice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8787,7 +8979,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8800,7 +8992,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -8852,6 +9044,13 @@ func (x *GetPlanResponse) GetWaiting() []*PlanWait {
 	return nil
 }
 
+func (x *GetPlanResponse) GetShardAdvice() *ShardAdvice {
+	if x != nil {
+		return x.ShardAdvice
+	}
+	return nil
+}
+
 type SetNodeStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A node id, or a name that only one node has.
@@ -8863,7 +9062,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8875,7 +9074,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8888,7 +9087,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -8918,7 +9117,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8930,7 +9129,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8943,7 +9142,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -8987,7 +9186,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8999,7 +9198,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9012,7 +9211,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -9047,7 +9246,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9059,7 +9258,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9072,7 +9271,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -9101,7 +9300,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9113,7 +9312,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9126,7 +9325,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -9154,7 +9353,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9166,7 +9365,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9179,7 +9378,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -9204,7 +9403,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9216,7 +9415,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9229,7 +9428,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 type FinishUpgradeResponse struct {
@@ -9243,7 +9442,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9255,7 +9454,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9268,7 +9467,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -9295,7 +9494,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9307,7 +9506,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9320,7 +9519,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -9339,7 +9538,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9351,7 +9550,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9364,7 +9563,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -9389,7 +9588,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9401,7 +9600,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9414,7 +9613,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -10111,7 +10310,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x10last_stored_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x0elastStoredTime\"1\n" +
 	"\x10GetStatusRequest\x12\x1d\n" +
 	"\n" +
-	"state_hash\x18\x01 \x01(\bR\tstateHash\"\x91\x05\n" +
+	"state_hash\x18\x01 \x01(\bR\tstateHash\"\xa6\x05\n" +
 	"\n" +
 	"NodeStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -10132,7 +10331,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05state\x18x \x01(\x0e2\x12.spex.v1.NodeStateR\x05state\x12\"\n" +
 	"\fhttp_address\x18\xd2\x01 \x01(\tR\vhttpAddress\x12C\n" +
 	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotifications\x12$\n" +
-	"\rfeature_level\x18\xac\x02 \x01(\rR\ffeatureLevel\"\xc7\x02\n" +
+	"\rfeature_level\x18\xac\x02 \x01(\rR\ffeatureLevel\x12\x13\n" +
+	"\x04zone\x18\x8a\x05 \x01(\tR\x04zone\"\xc7\x02\n" +
 	"\rReplicaStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1b\n" +
 	"\tnode_name\x18\x02 \x01(\tR\bnodeName\x12\x14\n" +
@@ -10157,7 +10357,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tinstances\x18\a \x01(\x04R\tinstances\x12\x1a\n" +
 	"\bawaiting\x18\b \x01(\x04R\bawaiting\x120\n" +
 	"\x11failure_tolerance\x18x \x01(\x05H\x00R\x10failureTolerance\x88\x01\x01B\x14\n" +
-	"\x12_failure_tolerance\"\x9a\x03\n" +
+	"\x12_failure_tolerance\"\x87\x04\n" +
 	"\x11GetStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -10169,7 +10369,20 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\rfeature_level\x18\a \x01(\rR\ffeatureLevel\x12%\n" +
 	"\x0ereplicas_asked\x18\b \x01(\rR\rreplicasAsked\x12)\n" +
 	"\x10placement_paused\x18x \x01(\bR\x0fplacementPaused\x12*\n" +
-	"\x10awaiting_restore\x18\x82\x01 \x01(\bR\x0fawaitingRestore\"\x13\n" +
+	"\x10awaiting_restore\x18\x82\x01 \x01(\bR\x0fawaitingRestore\x121\n" +
+	"\n" +
+	"zone_risks\x18\x8a\x05 \x03(\v2\x11.spex.v1.ZoneRiskR\tzoneRisks\x128\n" +
+	"\fshard_advice\x18\x8b\x05 \x01(\v2\x14.spex.v1.ShardAdviceR\vshardAdvice\"f\n" +
+	"\bZoneRisk\x12\x12\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x16\n" +
+	"\x06shards\x18\x02 \x03(\rR\x06shards\x12\x1c\n" +
+	"\tavoidable\x18\x03 \x01(\bR\tavoidable\x12\x10\n" +
+	"\x03why\x18\x04 \x01(\tR\x03why\"o\n" +
+	"\vShardAdvice\x12\x16\n" +
+	"\x06shards\x18\x01 \x01(\rR\x06shards\x12\x10\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why\x12\x18\n" +
+	"\acommand\x18\x03 \x01(\tR\acommand\x12\x1c\n" +
+	"\tautomatic\x18\x04 \x01(\bR\tautomatic\"\x13\n" +
 	"\x11GetVersionRequest\"\xad\x01\n" +
 	"\x12GetVersionResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12#\n" +
@@ -10178,28 +10391,33 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"go_version\x18\x03 \x01(\tR\tgoVersion\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x12\x1a\n" +
-	"\brestored\x18\x05 \x01(\bR\brestored\"\xc3\x01\n" +
+	"\brestored\x18\x05 \x01(\bR\brestored\"\xe3\x01\n" +
 	"\x0fClusterSettings\x12)\n" +
 	"\x10report_retention\x18n \x01(\x04R\x0freportRetention\x12@\n" +
 	"\x0erequest_window\x18o \x01(\v2\x19.google.protobuf.DurationR\rrequestWindow\x12\x1e\n" +
 	"\n" +
 	"tombstones\x18p \x01(\x04R\n" +
 	"tombstones\x12#\n" +
-	"\rspec_versions\x18q \x01(\x04R\fspecVersions\"\x14\n" +
+	"\rspec_versions\x18q \x01(\x04R\fspecVersions\x12\x1e\n" +
+	"\n" +
+	"auto_split\x18\x8a\x05 \x01(\bR\tautoSplit\"\x14\n" +
 	"\x12GetSettingsRequest\"\x81\x01\n" +
 	"\x13GetSettingsResponse\x124\n" +
 	"\bsettings\x18\x01 \x01(\v2\x18.spex.v1.ClusterSettingsR\bsettings\x124\n" +
-	"\bdefaults\x18\x02 \x01(\v2\x18.spex.v1.ClusterSettingsR\bdefaults\"\x8e\x02\n" +
+	"\bdefaults\x18\x02 \x01(\v2\x18.spex.v1.ClusterSettingsR\bdefaults\"\xc2\x02\n" +
 	"\x15ChangeSettingsRequest\x12.\n" +
 	"\x10report_retention\x18n \x01(\x04H\x00R\x0freportRetention\x88\x01\x01\x12@\n" +
 	"\x0erequest_window\x18o \x01(\v2\x19.google.protobuf.DurationR\rrequestWindow\x12#\n" +
 	"\n" +
 	"tombstones\x18p \x01(\x04H\x01R\n" +
 	"tombstones\x88\x01\x01\x12(\n" +
-	"\rspec_versions\x18q \x01(\x04H\x02R\fspecVersions\x88\x01\x01B\x13\n" +
+	"\rspec_versions\x18q \x01(\x04H\x02R\fspecVersions\x88\x01\x01\x12#\n" +
+	"\n" +
+	"auto_split\x18\x8a\x05 \x01(\bH\x03R\tautoSplit\x88\x01\x01B\x13\n" +
 	"\x11_report_retentionB\r\n" +
 	"\v_tombstonesB\x10\n" +
-	"\x0e_spec_versions\"\x8d\x01\n" +
+	"\x0e_spec_versionsB\r\n" +
+	"\v_auto_split\"\x8d\x01\n" +
 	"\x16ChangeSettingsResponse\x124\n" +
 	"\bsettings\x18\x01 \x01(\v2\x18.spex.v1.ClusterSettingsR\bsettings\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12#\n" +
@@ -10218,7 +10436,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1b\n" +
 	"\tnode_name\x18\x03 \x01(\tR\bnodeName\x12\x10\n" +
 	"\x03why\x18\x04 \x01(\tR\x03why\"\x10\n" +
-	"\x0eGetPlanRequest\"\xaf\x02\n" +
+	"\x0eGetPlanRequest\"\xe9\x02\n" +
 	"\x0fGetPlanResponse\x12\x16\n" +
 	"\x06paused\x18\x01 \x01(\bR\x06paused\x128\n" +
 	"\n" +
@@ -10227,7 +10445,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\arunning\x18\x04 \x03(\v2\x13.spex.v1.PlanChangeR\arunning\x12'\n" +
 	"\x04next\x18\x05 \x03(\v2\x13.spex.v1.PlanChangeR\x04next\x12)\n" +
 	"\x05steps\x18\x06 \x03(\v2\x13.spex.v1.PlanChangeR\x05steps\x12+\n" +
-	"\awaiting\x18\a \x03(\v2\x11.spex.v1.PlanWaitR\awaiting\"S\n" +
+	"\awaiting\x18\a \x03(\v2\x11.spex.v1.PlanWaitR\awaiting\x128\n" +
+	"\fshard_advice\x18\x8a\x05 \x01(\v2\x14.spex.v1.ShardAdviceR\vshardAdvice\"S\n" +
 	"\x13SetNodeStateRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12(\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x12.spex.v1.NodeStateR\x05state\"\x8b\x01\n" +
@@ -10368,7 +10587,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 110)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 112)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -10460,90 +10679,92 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*ReplicaStatus)(nil),                // 87: spex.v1.ReplicaStatus
 	(*ShardStatus)(nil),                  // 88: spex.v1.ShardStatus
 	(*GetStatusResponse)(nil),            // 89: spex.v1.GetStatusResponse
-	(*GetVersionRequest)(nil),            // 90: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 91: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 92: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 93: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 94: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 95: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 96: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 97: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 98: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 99: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 100: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 101: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 102: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 103: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 104: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 105: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 106: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 107: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 108: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 109: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 110: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 111: spex.v1.NotificationTest
-	nil,                                  // 112: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 113: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 114: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 115: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 116: spex.v1.HeldStep.DataEntry
-	nil,                                  // 117: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 118: spex.v1.Instance.MetaEntry
-	nil,                                  // 119: spex.v1.Step.DataEntry
-	(*timestamppb.Timestamp)(nil),        // 120: google.protobuf.Timestamp
-	(*v1.Position)(nil),                  // 121: spex.types.v1.Position
-	(v1.LossReason)(0),                   // 122: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 123: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 124: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 125: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 126: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 127: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 128: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 129: spex.types.v1.StepKind
-	(*v1.ErrorDetail)(nil),               // 130: spex.types.v1.ErrorDetail
-	(v1.ModelMode)(0),                    // 131: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 132: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 133: spex.types.v1.Transition
-	(*v1.JointJudgement)(nil),            // 134: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 135: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 136: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 137: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 138: spex.types.v1.RuleCounts
-	(*durationpb.Duration)(nil),          // 139: google.protobuf.Duration
-	(*v1.Space)(nil),                     // 140: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 141: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 142: spex.types.v1.Notifications
+	(*ZoneRisk)(nil),                     // 90: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 91: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 92: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 93: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 94: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 95: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 96: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 97: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 98: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 99: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 100: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 101: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 102: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 103: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 104: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 105: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 106: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 107: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 108: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 109: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 110: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 111: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 112: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 113: spex.v1.NotificationTest
+	nil,                                  // 114: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 115: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 116: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 117: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 118: spex.v1.HeldStep.DataEntry
+	nil,                                  // 119: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 120: spex.v1.Instance.MetaEntry
+	nil,                                  // 121: spex.v1.Step.DataEntry
+	(*timestamppb.Timestamp)(nil),        // 122: google.protobuf.Timestamp
+	(*v1.Position)(nil),                  // 123: spex.types.v1.Position
+	(v1.LossReason)(0),                   // 124: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 125: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 126: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 127: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 128: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 129: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 130: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 131: spex.types.v1.StepKind
+	(*v1.ErrorDetail)(nil),               // 132: spex.types.v1.ErrorDetail
+	(v1.ModelMode)(0),                    // 133: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 134: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 135: spex.types.v1.Transition
+	(*v1.JointJudgement)(nil),            // 136: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 137: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 138: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 139: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 140: spex.types.v1.RuleCounts
+	(*durationpb.Duration)(nil),          // 141: google.protobuf.Duration
+	(*v1.Space)(nil),                     // 142: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 143: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 144: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	112, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	120, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	113, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	120, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	114, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	120, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	121, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	115, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	120, // 8: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	120, // 9: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	120, // 10: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	116, // 11: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	120, // 12: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	120, // 13: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	120, // 14: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	122, // 15: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	123, // 16: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	124, // 17: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	125, // 18: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	117, // 19: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	114, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	122, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	115, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	122, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	116, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	122, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	123, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	117, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	122, // 8: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	122, // 9: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	122, // 10: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	118, // 11: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	122, // 12: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	122, // 13: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	122, // 14: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	124, // 15: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	125, // 16: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	126, // 17: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	127, // 18: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	119, // 19: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
 	29,  // 20: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 21: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	126, // 22: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	127, // 23: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	128, // 24: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	129, // 25: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	128, // 22: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	129, // 23: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	130, // 24: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	131, // 25: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
 	13,  // 26: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	16,  // 27: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	130, // 28: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	132, // 28: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	18,  // 29: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	21,  // 30: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 31: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
@@ -10553,30 +10774,30 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	23,  // 35: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	24,  // 36: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 37: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	130, // 38: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	132, // 38: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	19,  // 39: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
 	37,  // 40: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	25,  // 41: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 42: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	118, // 43: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	120, // 44: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	120, // 45: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	120, // 46: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	125, // 47: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	120, // 48: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	120, // 49: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	120, // 43: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	122, // 44: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	122, // 45: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	122, // 46: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	127, // 47: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	122, // 48: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	122, // 49: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
 	28,  // 50: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	121, // 51: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	120, // 52: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	120, // 53: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	120, // 54: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	123, // 55: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	124, // 56: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	125, // 57: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	126, // 58: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	119, // 59: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	127, // 60: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	129, // 61: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	123, // 51: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	122, // 52: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	122, // 53: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	122, // 54: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	125, // 55: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	126, // 56: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	127, // 57: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	128, // 58: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	121, // 59: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	129, // 60: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	131, // 61: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
 	27,  // 62: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
 	10,  // 63: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
 	14,  // 64: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
@@ -10589,81 +10810,81 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	15,  // 71: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
 	0,   // 72: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
 	1,   // 73: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	130, // 74: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	132, // 74: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
 	27,  // 75: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
 	34,  // 76: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
 	10,  // 77: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	120, // 78: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	122, // 78: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
 	34,  // 79: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	131, // 80: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	132, // 81: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	133, // 82: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	133, // 83: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	133, // 84: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	133, // 85: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	133, // 80: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	134, // 81: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	135, // 82: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	135, // 83: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	135, // 84: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	135, // 85: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
 	2,   // 86: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	120, // 87: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	122, // 87: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
 	50,  // 88: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
 	45,  // 89: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	131, // 90: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	133, // 90: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
 	50,  // 91: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
 	34,  // 92: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
 	50,  // 93: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	133, // 94: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	135, // 94: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
 	54,  // 95: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
 	56,  // 96: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
 	34,  // 97: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	120, // 98: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	120, // 99: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	122, // 98: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	122, // 99: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
 	55,  // 100: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
 	55,  // 101: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	120, // 102: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	133, // 103: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	133, // 104: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	122, // 102: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	135, // 103: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	135, // 104: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
 	3,   // 105: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
 	58,  // 106: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	9,   // 107: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
 	50,  // 108: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	133, // 109: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	135, // 109: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	58,  // 110: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	50,  // 111: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	133, // 112: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	135, // 112: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	50,  // 113: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
 	0,   // 114: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	133, // 115: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	135, // 115: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
 	4,   // 116: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	120, // 117: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	120, // 118: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	133, // 119: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	123, // 120: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	120, // 121: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	120, // 122: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	134, // 123: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	122, // 117: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	122, // 118: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	135, // 119: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	125, // 120: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	122, // 121: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	122, // 122: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	136, // 123: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
 	67,  // 124: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	125, // 125: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	127, // 125: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
 	65,  // 126: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
 	54,  // 127: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	120, // 128: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	120, // 129: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	135, // 130: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	120, // 131: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	120, // 132: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	133, // 133: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	120, // 134: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	122, // 128: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	122, // 129: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	137, // 130: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	122, // 131: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	122, // 132: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	135, // 133: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	122, // 134: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
 	50,  // 135: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
 	69,  // 136: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
 	69,  // 137: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	133, // 138: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	135, // 138: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
 	50,  // 139: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	136, // 140: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	120, // 141: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	120, // 142: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	120, // 143: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	133, // 144: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	138, // 140: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	122, // 141: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	122, // 142: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	122, // 143: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	135, // 144: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
 	50,  // 145: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
 	74,  // 146: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
 	5,   // 147: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	133, // 148: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	135, // 148: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
 	6,   // 149: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
 	79,  // 150: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
 	77,  // 151: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
@@ -10672,110 +10893,113 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	34,  // 154: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
 	84,  // 155: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
 	82,  // 156: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	137, // 157: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	138, // 158: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	139, // 157: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	140, // 158: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
 	83,  // 159: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	120, // 160: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	127, // 161: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	120, // 162: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	139, // 163: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	140, // 164: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	141, // 165: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	122, // 160: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	129, // 161: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	122, // 162: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	141, // 163: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	142, // 164: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	143, // 165: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
 	7,   // 166: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	142, // 167: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	144, // 167: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
 	87,  // 168: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
 	86,  // 169: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
 	88,  // 170: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
 	88,  // 171: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	139, // 172: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	92,  // 173: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	92,  // 174: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	139, // 175: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	92,  // 176: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 177: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	139, // 178: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	97,  // 179: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	97,  // 180: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	97,  // 181: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	98,  // 182: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	7,   // 183: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	139, // 184: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	111, // 185: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 186: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 187: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 188: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 189: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 190: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 191: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 192: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 193: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 194: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 195: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 196: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 197: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 198: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 199: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 200: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 201: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 202: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 203: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 204: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 205: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 206: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	68,  // 207: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	71,  // 208: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	73,  // 209: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	76,  // 210: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	85,  // 211: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	90,  // 212: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	93,  // 213: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	95,  // 214: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	99,  // 215: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	101, // 216: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	103, // 217: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	105, // 218: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	107, // 219: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	109, // 220: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 221: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 222: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 223: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 224: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 225: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 226: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 227: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 228: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 229: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 230: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 231: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 232: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 233: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 234: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 235: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 236: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 237: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 238: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 239: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 240: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	81,  // 241: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	70,  // 242: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	72,  // 243: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	75,  // 244: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	80,  // 245: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	89,  // 246: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	91,  // 247: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	94,  // 248: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	96,  // 249: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	100, // 250: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	102, // 251: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	104, // 252: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	106, // 253: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	108, // 254: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	110, // 255: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	221, // [221:256] is the sub-list for method output_type
-	186, // [186:221] is the sub-list for method input_type
-	186, // [186:186] is the sub-list for extension type_name
-	186, // [186:186] is the sub-list for extension extendee
-	0,   // [0:186] is the sub-list for field type_name
+	90,  // 172: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	91,  // 173: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	141, // 174: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	94,  // 175: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	94,  // 176: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	141, // 177: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	94,  // 178: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 179: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	141, // 180: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	99,  // 181: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	99,  // 182: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	99,  // 183: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	100, // 184: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	91,  // 185: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 186: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	141, // 187: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	113, // 188: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 189: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 190: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 191: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 192: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 193: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 194: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 195: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 196: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 197: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 198: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 199: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 200: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 201: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 202: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 203: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 204: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 205: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 206: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 207: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 208: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 209: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	68,  // 210: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	71,  // 211: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	73,  // 212: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	76,  // 213: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	85,  // 214: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	92,  // 215: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	95,  // 216: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	97,  // 217: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	101, // 218: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	103, // 219: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	105, // 220: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	107, // 221: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	109, // 222: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	111, // 223: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 224: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 225: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 226: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 227: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 228: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 229: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 230: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 231: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 232: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 233: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 234: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 235: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 236: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 237: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 238: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 239: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 240: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 241: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 242: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 243: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	81,  // 244: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	70,  // 245: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	72,  // 246: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	75,  // 247: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	80,  // 248: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	89,  // 249: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	93,  // 250: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	96,  // 251: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	98,  // 252: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	102, // 253: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	104, // 254: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	106, // 255: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	108, // 256: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	110, // 257: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	112, // 258: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	224, // [224:259] is the sub-list for method output_type
+	189, // [189:224] is the sub-list for method input_type
+	189, // [189:189] is the sub-list for extension type_name
+	189, // [189:189] is the sub-list for extension extendee
+	0,   // [0:189] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -10802,15 +11026,15 @@ func file_spex_v1_spex_proto_init() {
 	file_spex_v1_spex_proto_msgTypes[40].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[60].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[78].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[85].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[93].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[87].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[95].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   110,
+			NumMessages:   112,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

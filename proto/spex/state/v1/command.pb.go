@@ -3420,7 +3420,9 @@ type Settings struct {
 	Tombstones uint64 `protobuf:"varint,112,opt,name=tombstones,proto3" json:"tombstones,omitempty"`
 	// How many versions of a specification are kept although nothing refers to them, the
 	// newest included.
-	SpecVersions  uint64 `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3" json:"spec_versions,omitempty"`
+	SpecVersions uint64 `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3" json:"spec_versions,omitempty"`
+	// Whether the leader of the catalog splits shards when there are too few for the nodes. From feature level 8 on.
+	AutoSplit     bool `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3" json:"auto_split,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3483,6 +3485,13 @@ func (x *Settings) GetSpecVersions() uint64 {
 	return 0
 }
 
+func (x *Settings) GetAutoSplit() bool {
+	if x != nil {
+		return x.AutoSplit
+	}
+	return false
+}
+
 // ChangeSettings changes the settings that are present.
 type ChangeSettings struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
@@ -3490,6 +3499,7 @@ type ChangeSettings struct {
 	RequestWindowNanos *int64                 `protobuf:"varint,111,opt,name=request_window_nanos,json=requestWindowNanos,proto3,oneof" json:"request_window_nanos,omitempty"`
 	Tombstones         *uint64                `protobuf:"varint,112,opt,name=tombstones,proto3,oneof" json:"tombstones,omitempty"`
 	SpecVersions       *uint64                `protobuf:"varint,113,opt,name=spec_versions,json=specVersions,proto3,oneof" json:"spec_versions,omitempty"`
+	AutoSplit          *bool                  `protobuf:"varint,650,opt,name=auto_split,json=autoSplit,proto3,oneof" json:"auto_split,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3550,6 +3560,13 @@ func (x *ChangeSettings) GetSpecVersions() uint64 {
 		return *x.SpecVersions
 	}
 	return 0
+}
+
+func (x *ChangeSettings) GetAutoSplit() bool {
+	if x != nil && x.AutoSplit != nil {
+		return *x.AutoSplit
+	}
+	return false
 }
 
 // RetireSpecification begins to retire a version of a specification that has enough
@@ -3667,6 +3684,8 @@ type Node struct {
 	PeerAddress   string                 `protobuf:"bytes,4,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
 	FeatureLevel  uint32                 `protobuf:"varint,5,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	Version       string                 `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
+	// From feature level 8 on. Empty if the node has no zone.
+	Zone          string `protobuf:"bytes,650,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3739,6 +3758,13 @@ func (x *Node) GetFeatureLevel() uint32 {
 func (x *Node) GetVersion() string {
 	if x != nil {
 		return x.Version
+	}
+	return ""
+}
+
+func (x *Node) GetZone() string {
+	if x != nil {
+		return x.Zone
 	}
 	return ""
 }
@@ -6302,38 +6328,44 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"placements\x12.\n" +
 	"\x05slots\x18\b \x03(\v2\x18.spex.state.v1.SlotRangeR\x05slots\x123\n" +
 	"\bsettings\x18n \x01(\v2\x17.spex.state.v1.SettingsR\bsettings\x12)\n" +
-	"\x10dead_after_nanos\x18\x82\x01 \x01(\x03R\x0edeadAfterNanosJ\x04\bP\x10Q\"\xac\x01\n" +
+	"\x10dead_after_nanos\x18\x82\x01 \x01(\x03R\x0edeadAfterNanosJ\x04\bP\x10Q\"\xcc\x01\n" +
 	"\bSettings\x12)\n" +
 	"\x10report_retention\x18n \x01(\x04R\x0freportRetention\x120\n" +
 	"\x14request_window_nanos\x18o \x01(\x03R\x12requestWindowNanos\x12\x1e\n" +
 	"\n" +
 	"tombstones\x18p \x01(\x04R\n" +
 	"tombstones\x12#\n" +
-	"\rspec_versions\x18q \x01(\x04R\fspecVersions\"\x95\x02\n" +
+	"\rspec_versions\x18q \x01(\x04R\fspecVersions\x12\x1e\n" +
+	"\n" +
+	"auto_split\x18\x8a\x05 \x01(\bR\tautoSplit\"\xc9\x02\n" +
 	"\x0eChangeSettings\x12.\n" +
 	"\x10report_retention\x18n \x01(\x04H\x00R\x0freportRetention\x88\x01\x01\x125\n" +
 	"\x14request_window_nanos\x18o \x01(\x03H\x01R\x12requestWindowNanos\x88\x01\x01\x12#\n" +
 	"\n" +
 	"tombstones\x18p \x01(\x04H\x02R\n" +
 	"tombstones\x88\x01\x01\x12(\n" +
-	"\rspec_versions\x18q \x01(\x04H\x03R\fspecVersions\x88\x01\x01B\x13\n" +
+	"\rspec_versions\x18q \x01(\x04H\x03R\fspecVersions\x88\x01\x01\x12#\n" +
+	"\n" +
+	"auto_split\x18\x8a\x05 \x01(\bH\x04R\tautoSplit\x88\x01\x01B\x13\n" +
 	"\x11_report_retentionB\x17\n" +
 	"\x15_request_window_nanosB\r\n" +
 	"\v_tombstonesB\x10\n" +
-	"\x0e_spec_versions\"A\n" +
+	"\x0e_spec_versionsB\r\n" +
+	"\v_auto_split\"A\n" +
 	"\x13RetireSpecification\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\"K\n" +
 	"\tSlotRange\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\rR\x04last\x12\x14\n" +
-	"\x05shard\x18\x03 \x01(\rR\x05shard\"\xb3\x01\n" +
+	"\x05shard\x18\x03 \x01(\rR\x05shard\"\xc8\x01\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12%\n" +
 	"\x0eclient_address\x18\x03 \x01(\tR\rclientAddress\x12!\n" +
 	"\fpeer_address\x18\x04 \x01(\tR\vpeerAddress\x12#\n" +
 	"\rfeature_level\x18\x05 \x01(\rR\ffeatureLevel\x12\x18\n" +
-	"\aversion\x18\x06 \x01(\tR\aversion\"Z\n" +
+	"\aversion\x18\x06 \x01(\tR\aversion\x12\x13\n" +
+	"\x04zone\x18\x8a\x05 \x01(\tR\x04zone\"Z\n" +
 	"\x0eShardPlacement\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\tR\breplicas\x12\x16\n" +
