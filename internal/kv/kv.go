@@ -2,8 +2,17 @@
 // of bytes that can fail. It also has the implementation in memory.
 package kv
 
+// Head is the first of all keys. It is meant for a large value that nearly every batch replaces: a store on disk keeps
+// no earlier values of it.
+const Head = "\x00"
+
 // Pair is a key with its value. In a Batch, a nil value deletes the key.
-type Pair struct{ Key, Value []byte }
+type Pair struct {
+	Key, Value []byte
+	// Removed says that earlier values of the key belong to something that was removed since. An erasure then clears
+	// them from the files, as it does for a deleted key. It does not look for other overwritten values.
+	Removed bool
+}
 
 // Batch is one atomic change of a store.
 type Batch struct {
