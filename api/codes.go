@@ -82,6 +82,9 @@ func ErrorDetail(err error) *typesv1.ErrorDetail {
 
 // RetryElsewhere reports whether the request may succeed on another node, or later on the same node.
 func RetryElsewhere(e *fsm.Error) bool {
+	if e.MovedTo != 0 { // no replica of this shard takes the request again
+		return false
+	}
 	switch e.Reason {
 	case typesv1.Reason_REASON_NOT_LEADER, typesv1.Reason_REASON_NO_LEADER, typesv1.Reason_REASON_UNAVAILABLE,
 		typesv1.Reason_REASON_WRONG_TARGET, typesv1.Reason_REASON_GROUP_HALTED,

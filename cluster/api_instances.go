@@ -39,10 +39,17 @@ func (n *Node) MockInstance(ctx context.Context, req *spexv1.MockInstanceRequest
 	})
 }
 
-// beginning is a request that begins an instance, such as InitInstance.
-type beginning interface {
+// keyed is a request about one identifier.
+type keyed interface {
 	GetNamespace() string
 	GetId() string
+}
+
+func keyOf(req keyed) fsm.Key { return fsm.Key{Namespace: req.GetNamespace(), ID: req.GetId()} }
+
+// beginning is a request that begins an instance, such as InitInstance.
+type beginning interface {
+	keyed
 	GetSpec() string
 	GetSpecVersion() uint64
 	GetMinCatalogIndex() uint64
@@ -58,8 +65,7 @@ type beginning interface {
 // version that this node takes for the newest, beginInstance also reads the catalog
 // linearizably, and sends the request once more.
 func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(version uint64, refused string) *peerv1.ForwardRequest) (*spexv1.StepResponse, error) {
-	id, err := n.router.shardOf(req.GetNamespace(), req.GetId())
-	if err != nil {
+	if _, err := n.router.shardOf(req.GetNamespace(), req.GetId()); err != nil {
 		return nil, err
 	}
 	if req.GetMinCatalogIndex() > n.catalog.machine.Applied() {
@@ -71,7 +77,7 @@ func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(ve
 	for current := false; ; current = true {
 		version, refused := n.catalog.machine.VersionForNew(req.GetNamespace(), req.GetSpec(), req.GetSpecVersion())
 		if current || refused == "" {
-			resp, err := n.router.onShard(ctx, id, forward(version, refused))
+			resp, err := n.router.onInstance(ctx, keyOf(req), false, forward(version, refused))
 			behind := req.GetSpecVersion() == 0 && fsm.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND
 			if current || !behind {
 				return resp.GetInit(), err
@@ -85,11 +91,7 @@ func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(ve
 
 // DeleteInstance deletes an instance.
 func (n *Node) DeleteInstance(ctx context.Context, req *spexv1.DeleteInstanceRequest) (*spexv1.DeleteInstanceResponse, error) {
-	id, err := n.router.shardOf(req.GetNamespace(), req.GetId())
-	if err != nil {
-		return nil, err
-	}
-	resp, err := n.router.onShard(ctx, id, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Delete{Delete: req}})
+	resp, err := n.router.onInstance(ctx, keyOf(req), false, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Delete{Delete: req}})
 	return resp.GetDelete(), err
 }
 
@@ -97,21 +99,13 @@ func stale(c spexv1.Consistency) bool { return c == spexv1.Consistency_CONSISTEN
 
 // GetInstance reads an instance without its history.
 func (n *Node) GetInstance(ctx context.Context, req *spexv1.GetInstanceRequest) (*spexv1.GetInstanceResponse, error) {
-	id, err := n.router.shardOf(req.GetNamespace(), req.GetId())
-	if err != nil {
-		return nil, err
-	}
-	resp, err := n.router.read(ctx, id, stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Get{Get: req}})
+	resp, err := n.router.onInstance(ctx, keyOf(req), stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Get{Get: req}})
 	return resp.GetGet(), err
 }
 
 // GetHistory reads a page of an instance's history.
 func (n *Node) GetHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error) {
-	id, err := n.router.shardOf(req.GetNamespace(), req.GetId())
-	if err != nil {
-		return nil, err
-	}
-	resp, err := n.router.read(ctx, id, stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_History{History: req}})
+	resp, err := n.router.onInstance(ctx, keyOf(req), stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_History{History: req}})
 	return resp.GetHistory(), err
 }
 

@@ -41,17 +41,21 @@ func (p *placer) run(ctx context.Context) {
 			p.remember(memory{})
 			led = term
 		}
-		p.round(ctx, term, &changes)
+		for p.round(ctx, term, &changes) {
+		}
 	}
 }
 
 // round gathers the state of the cluster once and starts the changes that the planner
-// allows.
-func (p *placer) round(ctx context.Context, term uint64, changes *sync.WaitGroup) {
+// allows, or splits a shard. After a split, the next round may follow at once.
+func (p *placer) round(ctx context.Context, term uint64, changes *sync.WaitGroup) (split bool) {
 	look, cancel := context.WithTimeout(ctx, 2*statusPatience)
 	state, _, seen := p.gatherState(look)
 	cancel()
 	p.remember(seen)
+	if p.splitNext(ctx, state) {
+		return true
+	}
 	next, waiting := plan.Next(state)
 	for _, w := range waiting {
 		p.node.log.Debug("placement cannot change a group yet", "group", w.Group, "node_waited_for", w.Node, "why", w.Why)
@@ -59,10 +63,11 @@ func (p *placer) round(ctx context.Context, term uint64, changes *sync.WaitGroup
 	for _, c := range next {
 		// The plan is valid only in the term that it was made in.
 		if now, leading := p.node.catalog.group.Leading(); !leading || now != term {
-			return
+			break
 		}
 		p.startChange(ctx, c, groupOf(state, c.Group), changes)
 	}
+	return false
 }
 
 func groupOf(s plan.State, id uint32) plan.Group {

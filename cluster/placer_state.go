@@ -155,8 +155,10 @@ func (p *placer) gatherState(ctx context.Context) (plan.State, []plan.Change, me
 		v.ids = append(v.ids, node.GetId())
 		state.Nodes = append(state.Nodes, v.node(node, planState(catalog.NodeState(node.GetId())), answers[i]))
 	}
+	splitting := catalog.Splitting()
 	add := func(id uint32, placed []string) {
 		_, busy := begun[id]
+		busy = busy || splitting != nil && splitting.GetParent() == id
 		state.Groups = append(state.Groups, v.group(plan.Group{ID: id, Placed: placed, Busy: busy}))
 	}
 	add(store.CatalogGroup, nil)

@@ -26,6 +26,9 @@ func (r *replica) prepareRead(ctx context.Context, c spexv1.Consistency, minInde
 		if _, leading := r.group.Leading(); !leading {
 			info.AgeNanos = age(r.node.cfg.Now(), r.group.Status().LastContact)
 		}
+		if r.machine.Applied() == 0 && r.node.catalog.machine.Origin(r.id) != nil { // it waits for a copy
+			return nil, r.behindSplit()
+		}
 	} else if _, err := r.group.ReadIndex(ctx); err != nil {
 		return nil, err
 	}
@@ -36,6 +39,53 @@ func (r *replica) prepareRead(ctx context.Context, c spexv1.Consistency, minInde
 	}
 	info.Index = r.machine.Applied()
 	return info, r.machine.CheckLoaded()
+}
+
+// instanceRead is a request that reads one instance.
+type instanceRead interface {
+	keyed
+	GetConsistency() spexv1.Consistency
+	GetMinIndex() uint64
+}
+
+// readOwned reads an instance once the machine is fresh enough, unless a split has moved the instance by the end of the read.
+func readOwned[Resp any](ctx context.Context, r *replica, req instanceRead, read func(*spexv1.ReadInfo) (*Resp, error)) (resp *Resp, err error) {
+	key := keyOf(req)
+	if moved := r.machine.CheckOwned(key); moved != nil {
+		return nil, moved
+	}
+	if req.GetMinIndex() > r.machine.Applied() { // the index may be of the log of a child, and this log may never get there
+		var stop func()
+		ctx, stop = r.whileOwned(ctx, key)
+		defer stop()
+	}
+	info, err := r.prepareRead(ctx, req.GetConsistency(), req.GetMinIndex())
+	if err == nil {
+		resp, err = read(info)
+	}
+	if moved := r.machine.CheckOwned(key); moved != nil {
+		return nil, moved
+	}
+	return resp, err
+}
+
+// whileOwned returns a context that ends when a split moves an identifier.
+func (r *replica) whileOwned(ctx context.Context, key fsm.Key) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	unwatch := r.node.cfg.background.watch(firstPause, func() {
+		defer cancel()
+		for divided := r.divided.Changed(); ctx.Err() == nil && r.machine.CheckOwned(key) == nil; {
+			select {
+			case <-divided:
+				divided = r.divided.Changed()
+			case <-ctx.Done():
+			}
+		}
+	})
+	return ctx, func() {
+		cancel()
+		unwatch()
+	}
 }
 
 // age returns how long ago a replica last heard from its leader, in nanoseconds.
@@ -52,22 +102,18 @@ func (r *replica) reader(ctx context.Context, namespace string) *api.Reader {
 }
 
 func (r *replica) serveGet(ctx context.Context, req *spexv1.GetInstanceRequest) (*spexv1.GetInstanceResponse, error) {
-	info, err := r.prepareRead(ctx, req.GetConsistency(), req.GetMinIndex())
-	if err != nil {
-		return nil, err
-	}
-	return r.reader(ctx, req.GetNamespace()).Instance(req, info)
+	return readOwned(ctx, r, req, func(info *spexv1.ReadInfo) (*spexv1.GetInstanceResponse, error) {
+		return r.reader(ctx, req.GetNamespace()).Instance(req, info)
+	})
 }
 
 // serveHistory returns a page of the steps that the shard keeps. The token has the next
 // sequence number and the incarnation, since the steps of another incarnation are another
 // history.
 func (r *replica) serveHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error) {
-	info, err := r.prepareRead(ctx, req.GetConsistency(), req.GetMinIndex())
-	if err != nil {
-		return nil, err
-	}
-	return r.reader(ctx, req.GetNamespace()).History(req, info, historyTokens{})
+	return readOwned(ctx, r, req, func(info *spexv1.ReadInfo) (*spexv1.GetHistoryResponse, error) {
+		return r.reader(ctx, req.GetNamespace()).History(req, info, historyTokens{})
+	})
 }
 
 // historyTokens are the page tokens of GetHistory in a cluster, for api.Reader.History.

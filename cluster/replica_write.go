@@ -17,6 +17,13 @@ import (
 // serve answers a request on this replica: a write or a linearizable read if the replica
 // leads, a stale read in any case. It never forwards a request.
 func (r *replica) serve(ctx context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+	if req.GetSlots() != nil {
+		return r.serveSlots(ctx, req)
+	}
+	return r.serveKind(ctx, req)
+}
+
+func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 	switch kind := req.GetRequest().(type) {
 	case *peerv1.ForwardRequest_Init:
 		resp, err := r.serveInit(ctx, req.GetPrincipal(), req.GetRefused(), kind.Init)
@@ -151,7 +158,22 @@ func (r *replica) leads() error {
 func (r *replica) awaitVerdict(ctx context.Context, res *fsm.StepResult) *spexv1.StepResponse {
 	ctx, cancel := api.JudgeContext(ctx, r.node.cfg.JudgeBudget)
 	defer cancel()
-	return api.StepResponse(r.id, r.verdicts.Await(ctx, res, r.machine.Answer))
+	return api.StepResponse(r.id, r.judged(ctx, res))
+}
+
+// judged waits for the verdict of a step. If a split takes the step away, it waits at the child, which begins on this node too.
+func (r *replica) judged(ctx context.Context, res *fsm.StepResult) *fsm.StepResult {
+	for r != nil {
+		if res = r.verdicts.Await(ctx, res, r.machine.Answer); res.Verdict != typesv1.Verdict_VERDICT_PENDING || res.Held != nil {
+			break
+		}
+		moved := r.machine.CheckOwned(res.Ref.Key)
+		if moved == nil {
+			break
+		}
+		r = r.node.awaitReplica(ctx, moved.MovedTo)
+	}
+	return res
 }
 
 func (r *replica) serveDelete(ctx context.Context, principal string, req *spexv1.DeleteInstanceRequest) (*spexv1.DeleteInstanceResponse, error) {

@@ -46,7 +46,7 @@ func (n *Node) TakeSteps(ctx context.Context, steps []*batch.Step, ready batch.R
 	for id, list := range byShard {
 		route := func() {
 			defer all.Done()
-			if n.routeSteps(ctx, id, list, ready) {
+			if n.routeSteps(ctx, id, list, false, ready) {
 				all.forwarded.Store(true)
 			}
 		}
@@ -71,13 +71,23 @@ func (n *Node) PlaceStep(step *spexv1.TransitionRequest) (uint32, error) {
 }
 
 // routeSteps has the leader of a shard apply steps. They go to another node in one request. All steps have request ids, so
-// another attempt gets the first responses of those that were applied.
-func (n *Node) routeSteps(ctx context.Context, id uint32, steps []*batch.Step, ready batch.Ready) (forwarded bool) {
-	doubt := false // an earlier attempt may have applied steps
+// another attempt gets the first responses of those that were applied. doubt is set once an attempt may have applied steps.
+// Those that a split has moved go on to their new shard, in their order.
+func (n *Node) routeSteps(ctx context.Context, id uint32, steps []*batch.Step, doubt bool, ready batch.Ready) (forwarded bool) {
+	var rerouted sync.WaitGroup
+	defer rerouted.Wait()
 	done := func(steps []*batch.Step) {
 		for _, s := range steps {
 			if doubt && s.Err != nil {
 				s.Err.NotApplied = false
+			}
+		}
+		if slices.ContainsFunc(steps, moved) {
+			children, doubt := byNewShard(steps), doubt
+			steps = slices.DeleteFunc(slices.Clone(steps), moved)
+			for child, list := range children {
+				n.router.noteChild(id, child)
+				rerouted.Go(func() { n.routeSteps(ctx, child, list, doubt, ready) })
 			}
 		}
 		ready(steps)
@@ -98,6 +108,20 @@ func (n *Node) routeSteps(ctx context.Context, id uint32, steps []*batch.Step, r
 		done(steps)
 	}
 	return forwarded
+}
+
+func moved(s *batch.Step) bool { return s.Err.GetMovedToShard() != 0 }
+
+// byNewShard returns the steps that were refused because a split has moved them.
+func byNewShard(steps []*batch.Step) map[uint32][]*batch.Step {
+	children := map[uint32][]*batch.Step{}
+	for _, s := range steps {
+		if moved(s) {
+			s.Shard = s.Err.GetMovedToShard()
+			children[s.Shard] = append(children[s.Shard], s)
+		}
+	}
+	return children
 }
 
 // forwardSteps has another node call serveSteps.
@@ -187,7 +211,7 @@ func (r *replica) awaitVerdicts(ctx context.Context, steps []*batch.Step, ready 
 		waits.Go(func() {
 			resp := s.Response
 			ref := fsm.StepRef{Key: s.Key(), Incarnation: resp.GetIncarnation(), Seq: resp.GetSeq()}
-			res := r.verdicts.Await(ctx, &fsm.StepResult{Ref: ref, Verdict: resp.GetVerdict(), Duplicate: resp.GetDuplicate(), Index: resp.GetIndex()}, r.machine.Answer)
+			res := r.judged(ctx, &fsm.StepResult{Ref: ref, Verdict: resp.GetVerdict(), Duplicate: resp.GetDuplicate(), Index: resp.GetIndex()})
 			if res.Verdict != typesv1.Verdict_VERDICT_PENDING {
 				s.Response = api.StepResponse(r.id, res)
 			}

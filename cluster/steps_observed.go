@@ -106,7 +106,9 @@ func (r *replica) complete(o *statev1.Observation, req *spexv1.TransitionRequest
 // refusalOf returns the error of a step that the shard has refused.
 func (r *replica) refusalOf(s *batch.Step, step *statev1.Step, err *fsm.Error) *typesv1.ErrorDetail {
 	switch o := step.GetObservation(); {
-	case o.GetBehind() != nil && s.Behind.Err != nil:
+	case o.GetBehind() != nil && s.Behind.Err != nil,
+		// The child would not know that the step before this one has failed.
+		err.MovedTo != 0 && s.Behind != nil && s.Behind.Err != nil:
 		return batch.Skipped(s.Behind.Err)
 	case err.Reason == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND && o.GetRefused() == "" && s.Request.GetSpecVersion() == 0:
 		err = fsm.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "a newer version of the specification %q has just replaced version %d: try again", o.GetSpec(), o.GetSpecVersion())

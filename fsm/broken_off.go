@@ -11,6 +11,8 @@ const (
 	brokenDedupe = false
 	// brokenVerdicts lets a later verdict about a step replace the first.
 	brokenVerdicts = false
+	// brokenOwnership lets a shard take requests about the slots that it has given away.
+	brokenOwnership = false
 )
 
 func overwriteVerdict(*Shard, *statev1.RecordVerdict) {}

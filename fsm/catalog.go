@@ -44,6 +44,7 @@ type Catalog struct {
 	erasures []*statev1.PendingErasure
 	placing
 	recovery
+	growth
 }
 
 // CatalogResult is the value of the results that Catalog.Apply returns.
@@ -136,6 +137,12 @@ func (c *Catalog) applyCommand(cmd *statev1.Command) Result {
 		return c.applyKeepNote(kind.KeepNote)
 	case *statev1.Command_Erase:
 		return c.applyErase(kind.Erase)
+	case *statev1.Command_SetShards:
+		return c.applySetShards(kind.SetShards)
+	case *statev1.Command_BeginSplit:
+		return c.applyBeginSplit(kind.BeginSplit)
+	case *statev1.Command_FinishSplit:
+		return c.applyFinishSplit(kind.FinishSplit)
 	case *statev1.Command_BeginMigration:
 		return c.done(kind.BeginMigration.GetVersion(), true)
 	}
@@ -155,6 +162,7 @@ func (c *Catalog) supports(cmd *statev1.Command) bool {
 		*statev1.Command_RaiseFeatureLevel, *statev1.Command_IntroduceSpecification, *statev1.Command_FinishSeal,
 		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote, *statev1.Command_Erase, *statev1.Command_BeginMigration,
 		*statev1.Command_BeginRestore, *statev1.Command_EndRestore, *statev1.Command_RestoreRecords, *statev1.Command_RecordBackup,
+		*statev1.Command_SetShards, *statev1.Command_BeginSplit, *statev1.Command_FinishSplit,
 		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode, *statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
 		return true
 	}

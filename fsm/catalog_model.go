@@ -328,6 +328,9 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) Result {
 	for m, added := range grown {
 		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED, Added: added})
 	}
+	if c.divides(r.GetShard()) { // the shard repeats the rest after the split
+		return c.done(0, changed)
+	}
 	for _, a := range r.GetAcknowledgements() {
 		if m, ok := c.models.Get(&catalogModel{key: SpecKeyOf(a.GetSpec())}); ok && a.GetModeRevision() == m.revision {
 			changed = c.acknowledge(m, r.GetShard()) || changed

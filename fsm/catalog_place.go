@@ -174,6 +174,9 @@ func (c *Catalog) changePlacement(shard uint32, change func(replicas []string) (
 	if !old.GetFormed() {
 		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d is not formed yet", shard)
 	}
+	if c.divides(shard) {
+		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d is being split", shard)
+	}
 	replicas, err := change(old.GetReplicas())
 	if err != nil {
 		return Result{Err: err}

@@ -57,10 +57,14 @@ func (c *Catalog) Placements() []*statev1.ShardPlacement {
 	return c.placements
 }
 
-// Placement returns the placement of a shard, and nil when there is no such shard.
+// Placement returns the placement of a shard, and nil when there is no such shard. The child of a split that is under
+// way is not formed yet, and has the replicas of its parent.
 func (c *Catalog) Placement(shard uint32) *statev1.ShardPlacement {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
+	if s := c.splitting; s != nil && s.GetChild() == shard {
+		return &statev1.ShardPlacement{Shard: shard, Replicas: c.placements[s.GetParent()-1].GetReplicas()}
+	}
 	if shard == 0 || int(shard) > len(c.placements) {
 		return nil
 	}

@@ -27,6 +27,7 @@ func (c *Catalog) Snapshot() Snapshot {
 	header.PlacementPaused, header.DeadAfterNanos = c.paused, int64(c.deadAfter)
 	header.Restore, header.LastBackup = c.restore, c.backup
 	header.Erasure, header.ErasureIndex = c.erased.Number, c.erased.Index
+	header.WantedShards, header.Splits, header.Splitting = c.wanted, c.splits, c.splitting
 	states, erasures := c.states, c.erasures
 	stage, placements, nodes, specs := c.stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
 	log := c.reports.Clone()
@@ -144,7 +145,7 @@ func (c *Catalog) Restore(r io.Reader) error {
 	c.specs, c.models = next.specs, next.models
 	c.holders, c.changes, c.holdersChanged = next.holders, next.changes, next.applied
 	c.placing, c.recovery, c.notes = next.placing, next.recovery, next.notes
-	c.erased, c.erasures = next.erased, next.erasures
+	c.erased, c.erasures, c.growth = next.erased, next.erasures, next.growth
 	return nil
 }
 
@@ -161,6 +162,8 @@ func (b *catalogRestore) finish() error {
 		return errors.New("no header")
 	case b.clusterID == "" && len(b.placements) != 0, b.clusterID != "" && !placementsComplete(b.placements, b.shards):
 		return errors.New("the placements are not complete")
+	case b.splitting != nil && !b.fits(b.splitting):
+		return errors.New("the split that is under way does not fit the slots")
 	case b.reports.Ahead():
 		return errors.New("a report has an id that was not assigned yet")
 	}
@@ -194,6 +197,7 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 		b.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: b.settings.ReportRetention, Lost: h.GetLostReports()})
 		b.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		b.paused, b.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
+		b.growth = growth{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
 		b.recovery = recovery{h.GetRestore(), h.GetLastBackup()}
 		if b.clusterID != "" {
 			var ok bool

@@ -83,6 +83,8 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
 	switch v := c.inUse(); {
 	case c.loading() && bytes.Equal(next.GetBackup(), c.restore.GetBackup()):
 		return c.done(c.restore.GetRevision(), false)
+	case c.splitting != nil || c.wanted > c.shards:
+		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is splitting its shards: try again when `spex cluster shards --wait` has finished")
 	case !c.loading() && v != nil:
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
 			"the cluster is not fresh: it has the specification %q in the namespace %q. Restore into a new cluster, whose servers begin with empty data directories and --await-restore", v.key.Name, v.key.Namespace)

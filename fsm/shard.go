@@ -42,6 +42,7 @@ type Shard struct {
 	reports    reports.Log
 	retention  retention
 	restore    restore
+	lineage    lineage
 	// erasedBegins takes the place of tombstones for erased instances.
 	erasedBegins erasedBegins
 	// marks stand for the positions of identifiers that are gone.
@@ -235,6 +236,9 @@ func (s *Shard) applyCommand(cmd *statev1.Command) Result {
 	}
 	if s.restore.loading {
 		return Result{Err: errLoading()}
+	}
+	if err := s.refuseForeign(cmd); err != nil {
+		return Result{Err: err}
 	}
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_InitInstance:

@@ -83,6 +83,9 @@ var Methods = map[string]Method{
 	spexv1.ClusterService_FinishUpgrade_FullMethodName:        {Role: auth.Operator},
 	spexv1.ClusterService_SendTestNotification_FullMethodName: {Role: auth.Operator},
 
+	spexv1.ShardService_GetShards_FullMethodName: {Role: auth.Operator},
+	spexv1.ShardService_SetShards_FullMethodName: {Role: auth.Operator},
+
 	spexv1.AccessService_GetCaller_FullMethodName:   {Role: auth.Anybody},
 	spexv1.AccessService_CreateToken_FullMethodName: {Role: auth.Admin},
 	spexv1.AccessService_ListTokens_FullMethodName:  {Role: auth.Admin},

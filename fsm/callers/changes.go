@@ -156,6 +156,8 @@ func (c *Change) describe(cmd *statev1.Command, done Done) bool {
 		return about("node "+state, "", kind.SetNodeState.GetNode(), "%s", done.NodeName)
 	case *statev1.Command_SetPlacement:
 		return about("placement changed", "", "", "%s", placementText(kind.SetPlacement))
+	case *statev1.Command_SetShards:
+		return about("shards changed", "", "", "shards=%d", kind.SetShards.GetShards())
 	case *statev1.Command_BeginRestore:
 		return about("restore begun", "", "", "of the backup %x", kind.BeginRestore.GetBackup())
 	case *statev1.Command_EndRestore:

@@ -21,6 +21,8 @@ type Error struct {
 	// NotApplied is set when the request was certainly not applied, so that the client may send it again
 	// without a request id.
 	NotApplied bool
+	// MovedTo is the shard to which a split has moved the instance. The node that took the request asks that shard next.
+	MovedTo uint32
 }
 
 // Errorf returns an Error with a formatted message. It marks the request as not applied, which is true of every
@@ -59,6 +61,7 @@ func (e *Error) Detail() *typesv1.ErrorDetail {
 		Shard:         uint64(e.Shard),
 		CurrentSeq:    e.CurrentSeq,
 		NotApplied:    e.NotApplied,
+		MovedToShard:  e.MovedTo,
 	}
 }
 
@@ -75,5 +78,6 @@ func FromDetail(d *typesv1.ErrorDetail) *Error {
 		Shard:         uint32(d.GetShard()),
 		CurrentSeq:    d.GetCurrentSeq(),
 		NotApplied:    d.GetNotApplied(),
+		MovedTo:       d.GetMovedToShard(),
 	}
 }

@@ -130,10 +130,11 @@ func Sift(steps []*Step, check func(*Step) *typesv1.ErrorDetail, ready Ready) []
 func Skipped(before *typesv1.ErrorDetail) *typesv1.ErrorDetail {
 	const skipped = "not applied, because an earlier step of the same instance failed: "
 	return &typesv1.ErrorDetail{
-		Reason:     before.GetReason(),
-		Message:    skipped + strings.TrimPrefix(before.GetMessage(), skipped),
-		Shard:      before.GetShard(),
-		CurrentSeq: before.GetCurrentSeq(),
-		NotApplied: true,
+		Reason:       before.GetReason(),
+		Message:      skipped + strings.TrimPrefix(before.GetMessage(), skipped),
+		Shard:        before.GetShard(),
+		CurrentSeq:   before.GetCurrentSeq(),
+		NotApplied:   true,
+		MovedToShard: before.GetMovedToShard(),
 	}
 }

@@ -26,6 +26,8 @@ const (
 	// MinIndexIgnored answers reads at once, without waiting until the replica has applied the log
 	// up to the index that the read requires.
 	MinIndexIgnored Break = "min-index-ignored"
+	// OwnershipIgnored lets a shard take writes and reads of the slots that it has given away in a split.
+	OwnershipIgnored Break = "ownership-ignored"
 	// ReadsUnconfirmed answers linearizable reads without asking the voters whether
 	// there is a newer leader, even if the node's leadership ended up to ten seconds ago.
 	ReadsUnconfirmed Break = "reads-unconfirmed"
@@ -37,5 +39,5 @@ const (
 
 // Breaks returns all breaks.
 func Breaks() []Break {
-	return []Break{AckBeforeCommit, DedupeOff, MinIndexIgnored, ReadsUnconfirmed, TailLost, VerdictTwice}
+	return []Break{AckBeforeCommit, DedupeOff, MinIndexIgnored, OwnershipIgnored, ReadsUnconfirmed, TailLost, VerdictTwice}
 }

@@ -166,6 +166,7 @@ func (a *API) register() error {
 		gateway.RegisterWatchServiceHandlerClient(ctx, a.mux, spexv1.NewWatchServiceClient(conn)),
 		gateway.RegisterAccessServiceHandlerClient(ctx, a.mux, spexv1.NewAccessServiceClient(conn)),
 		gateway.RegisterErasureServiceHandlerClient(ctx, a.mux, spexv1.NewErasureServiceClient(conn)),
+		gateway.RegisterShardServiceHandlerClient(ctx, a.mux, spexv1.NewShardServiceClient(conn)),
 		gateway.RegisterMigrationServiceHandlerClient(ctx, a.mux, spexv1.NewMigrationServiceClient(conn)),
 	)
 	for _, r := range []struct {

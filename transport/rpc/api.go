@@ -260,6 +260,9 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	if migrations, ok := backend.(Migrations); ok {
 		spexv1.RegisterMigrationServiceServer(server, &migrationServer{backend: migrations})
 	}
+	if shards, ok := backend.(Shards); ok {
+		spexv1.RegisterShardServiceServer(server, &shardServer{backend: shards})
+	}
 	if erasures, ok := backend.(Erasures); ok {
 		spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: erasures})
 	}

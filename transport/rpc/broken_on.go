@@ -13,7 +13,10 @@ import (
 	"github.com/spexio/spex/shard/store"
 )
 
-func init() { fsm.Break(broken.Is(broken.DedupeOff), broken.Is(broken.VerdictTwice)) }
+func init() {
+	fsm.Break(broken.Is(broken.DedupeOff), broken.Is(broken.VerdictTwice))
+	fsm.BreakOwnership(broken.Is(broken.OwnershipIgnored))
+}
 
 // earlyBy is how long the faulty leader delays entries that it has already acknowledged.
 const earlyBy = 500 * time.Millisecond

@@ -1,0 +1,199 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// The catalog of a router may be behind a split, or have no majority to publish one. So the catalog only says whom to ask
+// first. The shards know what they own, and name the shards that they gave the rest to.
+
+// onOwner calls f with the shard of an identifier, and again while f finds that a split has moved the identifier. That ends,
+// since a child has a higher id than its parent.
+func (r *router) onOwner(key fsm.Key, f func(shard uint32) error) error {
+	id, err := r.shardOf(key.Namespace, key.ID)
+	if err != nil {
+		return err
+	}
+	for certain := true; ; {
+		err := f(id)
+		e := api.ErrorOf(err)
+		switch {
+		case e != nil && e.MovedTo != 0:
+			r.noteChild(id, e.MovedTo)
+			id, certain = e.MovedTo, certain && e.NotApplied
+		case certain:
+			return err
+		default:
+			return maybeApplied(err)
+		}
+	}
+}
+
+// onInstance has the shard of an identifier respond to a request: any replica to a stale read, and else the leader.
+func (r *router) onInstance(ctx context.Context, key fsm.Key, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, err error) {
+	err = r.onOwner(key, func(id uint32) (err error) {
+		resp, err = r.ask(ctx, id, stale, req)
+		req = &peerv1.ForwardRequest{Refused: req.Refused, Request: req.Request} // an abandoned attempt may still be reading req
+		return err
+	})
+	return resp, err
+}
+
+func (r *router) ask(ctx context.Context, id uint32, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+	if effectOf(req) == reads {
+		return r.read(ctx, id, stale, req)
+	}
+	return r.onShard(ctx, id, req)
+}
+
+// noteChild remembers that a shard has named another as its child.
+func (r *router) noteChild(parent, child uint32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.parents[child] = parent
+}
+
+// replicasOf returns the nodes that hold a shard. A child that the catalog here does not know yet began on those of its parent.
+func (r *router) replicasOf(id uint32) []string {
+	for id != 0 {
+		if p := r.node.catalog.machine.Placement(id); p != nil {
+			return p.GetReplicas()
+		}
+		r.mu.Lock()
+		id = r.parents[id]
+		r.mu.Unlock()
+	}
+	return nil
+}
+
+// part is slots, and the shard to ask about them.
+type part struct {
+	shard uint32
+	slots fsm.Slots
+}
+
+// parts returns all slots as the catalog here divides them, by shard id. It returns nil without a catalog.
+func (r *router) parts() (list []part) {
+	for i, slots := range r.node.catalog.machine.Layout().Slots {
+		list = append(list, part{uint32(i + 1), slots})
+	}
+	return list
+}
+
+// partsOf returns some slots as the catalog here divides them, in their order.
+func (r *router) partsOf(slots fsm.Slots) []part { return within(r.parts(), slots) }
+
+// within cuts parts down to some slots, and sorts them by slot.
+func within(parts []part, slots fsm.Slots) (list []part) {
+	for _, p := range parts {
+		if p.slots = p.slots.Overlap(slots); p.slots.Len() > 0 {
+			list = append(list, p)
+		}
+	}
+	slices.SortFunc(list, func(a, b part) int { return cmp.Compare(a.slots.First, b.slots.First) })
+	return list
+}
+
+// onSlots has a shard respond to a request about all instances of a part. The response is about exactly the slots covered.
+// rest has the others, which splits have moved, in their order. If that is all of them, the response is empty. After a write,
+// some of the work in rest may be done. The caller must not use req again.
+func (r *router) onSlots(ctx context.Context, p part, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, covered fsm.Slots, rest []part, err error) {
+	req.Slots = &peerv1.SlotSpan{First: p.slots.First, End: p.slots.End}
+	if resp, err = r.ask(ctx, p.shard, stale, req); err != nil {
+		return nil, fsm.Slots{}, nil, err
+	}
+	for _, s := range resp.GetSplits() {
+		r.noteChild(p.shard, s.GetChild())
+		rest = append(rest, part{s.GetChild(), fsm.ChildSlots(s)})
+	}
+	if covered, rest = p.slots, within(rest, p.slots); len(rest) > 0 {
+		covered.End = rest[0].slots.First
+	}
+	return resp, covered, rest, nil
+}
+
+// partAnswer is the response about a part, or why there is none.
+type partAnswer struct {
+	part
+	resp *peerv1.ForwardResponse
+	err  error
+}
+
+// onAll asks all shards concurrently, also those that the catalog here does not know yet. Each slot is in exactly one of the
+// answers, which are sorted by shard. request returns a new message each time. onAll returns nil without a catalog.
+func (r *router) onAll(ctx context.Context, stale bool, request func() *peerv1.ForwardRequest) (answers []partAnswer) {
+	var mu sync.Mutex
+	var work sync.WaitGroup
+	var ask func(parts []part)
+	ask = func(parts []part) {
+		for _, p := range parts {
+			work.Go(func() {
+				resp, covered, rest, err := r.onSlots(ctx, p, stale, request())
+				if ask(rest); err == nil {
+					p.slots = covered
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				answers = append(answers, partAnswer{p, resp, err})
+			})
+		}
+	}
+	ask(r.parts())
+	work.Wait()
+	slices.SortFunc(answers, func(a, b partAnswer) int { return cmp.Compare(a.shard, b.shard) })
+	return answers
+}
+
+// serveSlots is the other side of onSlots.
+func (r *replica) serveSlots(ctx context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+	asked := fsm.Slots{First: req.GetSlots().GetFirst(), End: req.GetSlots().GetEnd()}
+	for {
+		before := r.machine.Splits()
+		if len(before) > 0 && before[len(before)-1].GetFirst() <= asked.First {
+			return &peerv1.ForwardResponse{Splits: before}, nil
+		}
+		resp, err := r.serveKind(ctx, req)
+		after := r.machine.Splits()
+		switch {
+		case len(after) != len(before) && effectOf(req) == reads:
+			continue
+		case err != nil:
+			return nil, err
+		case !r.ownsAtMost(asked, after):
+			return nil, r.behindSplit()
+		}
+		resp.Splits = after
+		return resp, nil
+	}
+}
+
+// ownsAtMost reports whether the shard, after some splits, has no other slots than the given ones.
+func (r *replica) ownsAtMost(slots fsm.Slots, splits []*statev1.Split) bool {
+	owned := r.node.catalog.machine.FirstSlots(r.id)
+	if len(splits) > 0 {
+		last := splits[len(splits)-1]
+		owned = fsm.Slots{First: last.GetParentFirst(), End: last.GetFirst()}
+	} else if origin := r.machine.Origin(); origin != nil {
+		owned = fsm.ChildSlots(origin)
+	} else if owned.Len() == 0 { // this node has no catalog yet
+		_, leading := r.group.Leading()
+		return leading
+	}
+	return owned.Overlap(slots) == owned
+}
+
+// behindSplit is the error of a replica that has yet to apply a split which its caller knows. Another replica may have.
+func (r *replica) behindSplit() error {
+	e := fsm.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "the replica of shard %d on this node has not caught up with a split yet: try again", r.id)
+	e.Shard = r.id
+	return e
+}
