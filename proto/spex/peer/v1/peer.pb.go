@@ -915,10 +915,7 @@ type ForwardResponse struct {
 	//	*ForwardResponse_Trial
 	//	*ForwardResponse_Migrate
 	//	*ForwardResponse_Count
-	Response isForwardResponse_Response `protobuf_oneof:"response"`
-	// For a response about many instances: it covers the slots from the first one of the shard
-	// up to this one, which it excludes. A shard that has never been split may leave it 0.
-	SlotsEnd      uint32 `protobuf:"varint,600,opt,name=slots_end,json=slotsEnd,proto3" json:"slots_end,omitempty"`
+	Response      isForwardResponse_Response `protobuf_oneof:"response"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1091,13 +1088,6 @@ func (x *ForwardResponse) GetCount() *v1.CountInstancesResponse {
 		}
 	}
 	return nil
-}
-
-func (x *ForwardResponse) GetSlotsEnd() uint32 {
-	if x != nil {
-		return x.SlotsEnd
-	}
-	return 0
 }
 
 type isForwardResponse_Response interface {
@@ -2983,7 +2973,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"2\n" +
 	"\bSlotSpan\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x10\n" +
-	"\x03end\x18\x02 \x01(\rR\x03end\"\xa1\a\n" +
+	"\x03end\x18\x02 \x01(\rR\x03end\"\x83\a\n" +
 	"\x0fForwardResponse\x12-\n" +
 	"\x06splits\x18\xa0\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x12+\n" +
 	"\x04init\x18\n" +
@@ -3002,8 +2992,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x06notify\x18\xdc\x01 \x01(\v2\x19.spex.v1.NotificationTestH\x00R\x06notify\x12:\n" +
 	"\x05trial\x18\x88\x04 \x01(\v2!.spex.v1.TrySpecificationResponseH\x00R\x05trial\x12>\n" +
 	"\amigrate\x18\x89\x04 \x01(\v2!.spex.v1.MigrateInstancesResponseH\x00R\amigrate\x128\n" +
-	"\x05count\x18\xd9\x04 \x01(\v2\x1f.spex.v1.CountInstancesResponseH\x00R\x05count\x12\x1c\n" +
-	"\tslots_end\x18\xd8\x04 \x01(\rR\bslotsEndB\n" +
+	"\x05count\x18\xd9\x04 \x01(\v2\x1f.spex.v1.CountInstancesResponseH\x00R\x05countB\n" +
 	"\n" +
 	"\bresponse\"p\n" +
 	"\x0eProposeRequest\x12,\n" +
