@@ -1,0 +1,133 @@
+package pebblekv
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// scheduler bounds the compactions that run at once in all databases, and lets the databases take turns. Pebble's own
+// scheduler knows one database, and wakes up ten times a second.
+type scheduler struct {
+	mu      sync.Mutex // guards the fields below, and those of each turn
+	free    int
+	waiting []*turn
+}
+
+// turn is the part of one database in the scheduler. It implements pebble.CompactionScheduler, and is the handle of
+// each compaction that it grants.
+type turn struct {
+	*scheduler
+	db pebble.DBForCompaction
+	// done is called after each compaction, without any lock.
+	done func()
+	// offers counts the goroutines that are about to call db.
+	offers sync.WaitGroup
+
+	running int
+	stopped bool
+	// pause is set for a while after a failure, since Pebble would try again at once.
+	pause *time.Timer
+}
+
+func (t *turn) Register(_ int, db pebble.DBForCompaction) { t.db = db }
+
+func (t *turn) Unregister() {
+	t.stop()
+	t.offers.Wait()
+}
+
+// stop ends the granting of compactions.
+func (t *turn) stop() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stopped = true
+	if t.pause != nil {
+		t.pause.Stop()
+	}
+	t.waiting = slices.DeleteFunc(t.waiting, func(w *turn) bool { return w == t })
+}
+
+// backOff grants nothing for a while.
+func (t *turn) backOff() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.pause != nil || t.stopped {
+		return
+	}
+	t.pause = time.AfterFunc(retryPause, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.pause = nil
+		t.grantLocked()
+	})
+}
+
+func (t *turn) TrySchedule() (bool, pebble.CompactionGrantHandle) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.free == 0 || !t.readyLocked() {
+		t.waitLocked()
+		return false, nil
+	}
+	t.free--
+	t.running++
+	return true, t
+}
+
+func (t *turn) readyLocked() bool {
+	return !t.stopped && t.pause == nil && t.running < max(1, t.db.GetAllowedWithoutPermission())
+}
+
+func (t *turn) waitLocked() {
+	if !t.stopped && !slices.Contains(t.waiting, t) {
+		t.waiting = append(t.waiting, t)
+	}
+}
+
+// grantLocked offers the free places to the databases that have waited longest.
+func (s *scheduler) grantLocked() {
+	for s.free > 0 {
+		i := slices.IndexFunc(s.waiting, (*turn).readyLocked)
+		if i < 0 {
+			return
+		}
+		t := s.waiting[i]
+		s.waiting = slices.Delete(s.waiting, i, i+1)
+		s.free--
+		t.running++
+		t.offers.Go(t.offer) // it takes the locks of the database
+	}
+}
+
+func (t *turn) offer() {
+	if !t.db.Schedule(t) {
+		t.release()
+		return
+	}
+	// A database that has waited once asks no more until it has declined an offer.
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.waitLocked()
+	t.grantLocked()
+}
+
+func (t *turn) release() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.free++
+	t.running--
+	t.grantLocked()
+}
+
+func (t *turn) Done() {
+	t.release()
+	t.done()
+}
+
+func (*turn) UpdateGetAllowedWithoutPermission()                {}
+func (*turn) Started()                                          {}
+func (*turn) MeasureCPU(pebble.CompactionGoroutineKind)         {}
+func (*turn) CumulativeStats(pebble.CompactionGrantHandleStats) {}
