@@ -4,6 +4,8 @@ package states
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -18,9 +20,41 @@ import (
 // partBytes is the size of the parts in which a state travels.
 const partBytes = 256 << 10
 
-// Write sends a snapshot of a machine in parts. send may keep them.
+// stall is how long a caller may take for one part. A snapshot keeps the files of its moment on the disk, also those of erased
+// instances, and a caller that hangs must not keep them for ever.
+const stall = 15 * time.Minute
+
+// Write sends a snapshot of a machine in parts. send may keep them. The snapshot is released as soon as send fails or
+// stalls, also if send has not returned.
 func Write(machine interface{ Snapshot() fsm.Snapshot }, send func([]byte) error) error {
-	snap := machine.Snapshot()
+	ready, gone, written := make(chan []byte), make(chan struct{}), make(chan error, 1)
+	go func() {
+		defer close(ready)
+		written <- write(machine.Snapshot(), func(part []byte) error {
+			select {
+			case ready <- part:
+				return nil
+			case <-gone:
+				return errors.New("the caller is gone")
+			case <-time.After(stall):
+				return fmt.Errorf("the caller has taken nothing for %s", stall)
+			}
+		})
+	}()
+	for part := range ready {
+		if err := send(part); err != nil {
+			close(gone)
+			<-written
+			return err
+		}
+	}
+	if err := <-written; err != nil { // another replica, or another attempt, may do better
+		return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the state was not sent whole: %v", err)
+	}
+	return nil
+}
+
+func write(snap fsm.Snapshot, send func([]byte) error) error {
 	defer snap.Release()
 	w := &parts{send: send}
 	if _, err := snap.WriteTo(w); err != nil {
