@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// s3PartBytes is the size of the parts in which a file of unknown size is sent. A file may have 10,000 parts.
+	// s3PartBytes is the size of the parts in which a file of unknown size is sent, and s3Parts how many a file may have.
 	s3PartBytes  = 32 << 20
+	s3Parts      = 10_000
 	s3Scheme     = "s3://"
 	amazonServer = "https://s3.amazonaws.com"
 	// s3Attempts is how often minio-go sends a request that fails for a passing reason, about half a second apart. With
@@ -34,6 +35,8 @@ type bucket struct {
 	name      string
 	// prefix is empty or ends with a slash.
 	prefix string
+	// maxBytes is the size of the largest file.
+	maxBytes int64
 }
 
 // openBucket opens s3://BUCKET/PREFIX. iam says that the machine's own service for credentials may be asked.
@@ -85,7 +88,7 @@ func openBucket(a *cli.App, target string, iam bool) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &bucket{client: c, transport: transport, name: name, prefix: prefix}, nil
+	return &bucket{client: c, transport: transport, name: name, prefix: prefix, maxBytes: s3Parts * s3PartBytes}, nil
 }
 
 // Write sends a file in parts, each with its checksum. The server shows it once it has all parts.
@@ -95,7 +98,7 @@ func (b *bucket) Write(ctx context.Context, name string, fill func(io.Writer) er
 	r, w := io.Pipe()
 	filled := make(chan error, 1)
 	go func() {
-		err := fill(w)
+		err := fill(&bounded{w, b.maxBytes})
 		_ = w.CloseWithError(err)
 		filled <- err
 	}()
@@ -110,6 +113,21 @@ func (b *bucket) Write(ctx context.Context, name string, fill func(io.Writer) er
 		return cause
 	}
 	return b.explain(ctx, name, err)
+}
+
+var errTooLarge = fmt.Errorf("a file in a bucket has at most %d GiB: split the shard with `spex cluster shards`, or back up into a directory", int64(s3Parts)*s3PartBytes>>30)
+
+// bounded fails before minio-go runs out of parts: it would complete the file without the rest.
+type bounded struct {
+	io.Writer
+	room int64
+}
+
+func (b *bounded) Write(p []byte) (int, error) {
+	if b.room -= int64(len(p)); b.room < 0 {
+		return 0, errTooLarge
+	}
+	return b.Writer.Write(p)
 }
 
 // Open opens a file. A server that drops the connection, or falls silent, is asked for the rest.

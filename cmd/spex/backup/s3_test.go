@@ -90,6 +90,17 @@ func TestBucketShowsNoPartOfAFile(t *testing.T) {
 	}
 }
 
+func TestBucketRefusesMoreThanItsPartsHold(t *testing.T) {
+	_, b := openFake(t, nil)
+	b.maxBytes = 10
+	if err := b.Write(t.Context(), "x", write(make([]byte, 11))); !errors.Is(err, errTooLarge) {
+		t.Errorf("one byte too many: %v", err)
+	}
+	if files, err := b.List(t.Context(), ""); err != nil || len(files) > 0 {
+		t.Errorf("left are %v, %v", files, err)
+	}
+}
+
 func TestBucketErrorsSayWhatToDo(t *testing.T) {
 	f, url := startFakeS3(t, "other")
 	for name, c := range map[string]struct {
