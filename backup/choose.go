@@ -136,13 +136,13 @@ func (b stored) find(ctx context.Context, s Store, shard uint32, match func(*sta
 		return nil, err
 	}
 	defer r.Close()
-	err = scan(r, nil, func(rec *statev1.Record) error {
+	err = scan(r, visitor{other: func(rec *statev1.Record) error {
 		if !match(rec) {
 			return nil
 		}
 		found = rec
 		return fs.SkipAll
-	})
+	}})
 	if found != nil {
 		return found, nil
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/deviationsum"
 	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/shardparts"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -32,6 +33,8 @@ type content struct {
 	loose []*statev1.Record
 	// sources has the marks of all shards. Every shard must get them, since identifiers move to other shards.
 	sources map[sourceName]*statev1.SourceRecord
+	// founding says which slots the shards of the backup have, unless their headers do.
+	founding shardparts.Founding
 	// bytes is the size of the backup without the reports of the shards, which are not restored.
 	bytes int64
 }
@@ -95,11 +98,16 @@ func tableHash(t *statev1.FrontierTable) [sha256.Size]byte {
 	return sha256.Sum256(data)
 }
 
-// readContent reads all files of a backup once.
+// readContent reads all files of a backup once, and checks that they have each slot exactly once.
 func readContent(ctx context.Context, s Store, name string, m *Manifest, progress Progress) (*content, error) {
 	c := &content{bytes: m.Bytes(), restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{}, sources: map[sourceName]*statev1.SourceRecord{}}
+	slots, err := m.newCover(ctx, s, name)
+	if err != nil {
+		return nil, err
+	}
+	c.founding = slots.founding
 	for _, f := range m.Files {
-		use := func(r io.Reader) error { return scan(r, nil, (&shardReader{content: c}).read) }
+		use := func(r io.Reader) error { return slots.scanFile(r, f, visitor{other: (&shardReader{content: c}).read}) }
 		if f.Shard == 0 {
 			use = func(r io.Reader) error {
 				b := &catalogReader{content: c}
@@ -109,6 +117,9 @@ func readContent(ctx context.Context, s Store, name string, m *Manifest, progres
 		if err := openFile(ctx, s, name, f, progress, use); err != nil {
 			return nil, err
 		}
+	}
+	if err := slots.checkBackup(s, name); err != nil {
+		return nil, err
 	}
 	for _, v := range c.versions {
 		v.lost = v.spec == nil || v.model == nil

@@ -194,7 +194,9 @@ func TestVeryLongHistoriesLoseTheirOldestSteps(t *testing.T) {
 		old.step("i", "stay", "b", fmt.Sprint("r", n))
 	}
 	var whole *identifier
-	if err := read(t.Context(), old, 1, io.Discard, func(i *identifier) error { whole = i; return nil }, nil); err != nil {
+	if err := read(t.Context(), old, 1, io.Discard, func(r io.Reader) error {
+		return scan(r, visitor{one: func(i *identifier) error { whole = i; return nil }})
+	}); err != nil {
 		t.Fatal(err)
 	}
 	records, size := len(whole.records), 0

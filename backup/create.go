@@ -11,7 +11,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/shardparts"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	"github.com/spexio/spex/ring"
 )
 
 // attempts is how often a file is begun again after a connection broke.
@@ -20,16 +23,34 @@ const attempts = 5
 // errAgain ends the writing of a file whose state must be read from the start again.
 var errAgain = errors.New("the connection to the node broke several times")
 
-// Create takes a backup of a running cluster into a new folder of a store, and returns its manifest. now is the clock. If it
-// fails, it removes what it has written: otherwise a full disk would never have room again.
-func Create(ctx context.Context, c Cluster, s Store, now func() time.Time, progress Progress) (_ *Manifest, err error) {
+// CreateOptions say how a backup is taken. Each field may be nil.
+type CreateOptions struct {
+	// Now is the clock.
+	Now      func() time.Time
+	Progress Progress
+	// Counted is told how many instances are in the backup so far, and how many the cluster had when it began.
+	Counted func(done, expected uint64)
+}
+
+// Create is CreateWith for a clock and a Progress.
+func Create(ctx context.Context, c Cluster, s Store, now func() time.Time, progress Progress) (*Manifest, error) {
+	return CreateWith(ctx, c, s, CreateOptions{Now: now, Progress: progress})
+}
+
+// CreateWith takes a backup of a running cluster into a new folder of a store, and returns its manifest. If it fails, it
+// removes what it has written: otherwise a full disk would never have room again.
+func CreateWith(ctx context.Context, c Cluster, s Store, opts CreateOptions) (_ *Manifest, err error) {
+	now := opts.Now
+	if now == nil {
+		now = time.Now
+	}
 	m := &Manifest{Format: format, BeganAt: now().UTC()}
 	if m.Name, err = newName(ctx, s, m.BeganAt); err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, discard(ctx, s, m.Name))
+			err = errors.Join(err, discard(ctx, s, m.Name, len(m.Files)))
 		}
 	}()
 	status, err := c.Status(ctx, false)
@@ -40,16 +61,18 @@ func Create(ctx context.Context, c Cluster, s Store, now func() time.Time, progr
 		return nil, errors.New("the cluster waits for a restore, and has nothing to back up: take a backup when `spex restore` has finished")
 	}
 	m.ClusterID, m.ClusterName = status.GetClusterId(), status.GetClusterName()
-	// The catalog comes last: shards forget what it has acknowledged.
-	restores := make([]uint64, len(status.GetShards())+1)
-	for i := range restores {
-		shard := uint32(i+1) % uint32(len(restores))
-		if restores[shard], err = m.copy(ctx, c, s, shard, progress); err != nil {
-			return nil, fmt.Errorf("back up %s: %w", groupName(shard), err)
-		}
+	b := &creator{CreateOptions: opts, manifest: m, cluster: c, store: s}
+	for _, shard := range status.GetShards() {
+		b.expected += shard.GetInstances()
 	}
-	if slices.Min(restores) != slices.Max(restores) {
-		return nil, errors.New("a restore has changed the cluster meanwhile: take another backup")
+	if err := b.copyAll(ctx); err != nil {
+		return nil, err
+	}
+	if m.FeatureLevel < fsm.LevelSplit {
+		m.Format = formatNumbered
+		for i := range m.Files {
+			m.Files[i].Slots = nil
+		}
 	}
 	m.EndedAt = now().UTC()
 	data, err := m.encode()
@@ -78,8 +101,8 @@ func newName(ctx context.Context, s Store, began time.Time) (string, error) {
 }
 
 // discard removes what a failed backup has left, also if ctx has ended.
-func discard(ctx context.Context, s Store, name string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+func discard(ctx context.Context, s Store, name string, files int) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second+time.Duration(files)*time.Second)
 	defer cancel()
 	if err := removeAll(ctx, s, name); err != nil {
 		return fmt.Errorf("remove what is left of %s: %w", s.String(name), err)
@@ -97,92 +120,126 @@ func groupName(shard uint32) string {
 // errLoading says that a shard has only a part of a backup. It has all soon after the end of a restore.
 var errLoading = errors.New("the cluster is being restored from a backup: take a backup when `spex restore` has finished")
 
-// copy adds the state of a shard to the backup. It returns the revision of the last restore into the shard.
-func (m *Manifest) copy(ctx context.Context, c Cluster, s Store, shard uint32, progress Progress) (restored uint64, err error) {
+// creator copies the states of a cluster into a backup.
+type creator struct {
+	CreateOptions
+	manifest *Manifest
+	cluster  Cluster
+	store    Store
+	cover    cover
+	starts   shardparts.Starts
+	// expected is the number of instances when the backup began.
+	expected uint64
+	// restores has the revision of the last restore into each shard, and into the catalog.
+	restores []uint64
+}
+
+const tryAgain = "take another backup, and report this if it remains"
+
+// copyAll always takes next the shard that begins where the last one ended. One that is split after it was read has given
+// the slots of its child already; one that is split before leads on to its child.
+func (b *creator) copyAll(ctx context.Context) error {
+	h, err := catalogHeader(ctx, b.cluster)
+	if err != nil {
+		return fmt.Errorf("back up the catalog: %w", err)
+	}
+	b.cover.founding = shardparts.FoundingOf(h)
+	b.starts = b.cover.founding.Starts()
+	for next := uint32(0); next < ring.Slots; {
+		shard := b.starts[next]
+		if shard == 0 {
+			return fmt.Errorf("no shard is known to begin at slot %d: %s", next, tryAgain)
+		}
+		slots, err := b.copy(ctx, shard)
+		if err != nil {
+			return fmt.Errorf("back up %s: %w", groupName(shard), err)
+		}
+		if slots.First != next || slots.End <= next {
+			return fmt.Errorf("shard %d has %s, but should begin at slot %d: %s", shard, describe(slots), next, tryAgain)
+		}
+		next = slots.End
+	}
+	// The catalog comes last: shards forget what it has acknowledged.
+	if _, err := b.copy(ctx, 0); err != nil {
+		return fmt.Errorf("back up the catalog: %w", err)
+	}
+	if slices.Min(b.restores) != slices.Max(b.restores) {
+		return errors.New("a restore has changed the cluster meanwhile: take another backup")
+	}
+	return nil
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// copy adds the state of a shard, or of the catalog, to the backup, and returns its slots.
+func (b *creator) copy(ctx context.Context, shard uint32) (fsm.Slots, error) {
 	for attempt := 1; ; attempt++ {
-		f := File{Name: fileName(shard), Shard: shard}
-		restored = 0
-		var seen tally
-		level := m.FeatureLevel
-		err := s.Write(ctx, join(m.Name, f.Name), func(w io.Writer) error {
-			sum := sha256.New()
-			count := writer(func(part []byte) (int, error) {
-				f.Bytes += int64(len(part))
-				progress(len(part))
-				return len(part), nil
-			})
-			err := read(ctx, c, shard, io.MultiWriter(w, sum, count), seen.add, func(r *statev1.Record) error {
-				level = max(level, r.GetCatalogHeader().GetFeatureLevel())
-				restore := cmp.Or(r.GetCatalogHeader().GetRestore(), r.GetShardHeader().GetRestore())
-				if loading(restore) {
-					return errLoading
-				}
-				restored = max(restored, restore.GetRevision())
-				return nil
-			})
-			f.SHA256 = hex.EncodeToString(sum.Sum(nil))
-			return err
-		})
+		slots, err := b.copyOnce(ctx, shard)
 		switch {
-		case err == nil:
-			m.FeatureLevel, m.Files = level, append(m.Files, f)
-			m.Instances += seen.instances
-			m.Digest.Add(seen.digest)
-			return restored, nil
 		case errors.Is(err, errLoading) && attempt < attempts:
-			select {
-			case <-time.After(time.Second):
-			case <-ctx.Done():
-				return 0, context.Cause(ctx)
+			if err := pause(ctx, time.Second); err != nil {
+				return slots, err
 			}
 		case !errors.Is(err, errAgain) || attempt == attempts:
-			return 0, err
+			return slots, err
 		}
 	}
 }
 
-type writer func([]byte) (int, error)
-
-func (w writer) Write(p []byte) (int, error) { return w(p) }
-
-// quiet is how long a cluster may send nothing, over failures of nodes.
-const quiet = 2 * time.Minute
-
-// read reads the state of a shard from a cluster, writes it to w, and scans it. It returns errAgain if it must be called
-// again.
-func read(ctx context.Context, c Cluster, shard uint32, w io.Writer, one func(*identifier) error, other func(*statev1.Record) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	watch := time.AfterFunc(quiet, func() {
-		cancel(fmt.Errorf("the cluster has sent nothing of %s for %s: see `spex cluster status`", groupName(shard), quiet))
-	})
-	defer watch.Stop()
-	r, pipe := io.Pipe()
-	scanned := make(chan error, 1)
-	go func() {
-		err := scan(r, one, other)
-		_ = r.CloseWithError(err)
-		scanned <- err
-	}()
-	begun := false
-	err := c.ReadState(ctx, shard, func() (io.Writer, error) {
-		if begun {
-			return nil, errAgain
+// copyOnce changes the manifest only if it succeeds.
+func (b *creator) copyOnce(ctx context.Context, shard uint32) (slots fsm.Slots, err error) {
+	m, f, sum := b.manifest, File{Name: fileName(shard), Shard: shard}, sha256.New()
+	var seen tally
+	var restores []uint64
+	level := m.FeatureLevel
+	v := visitor{one: func(i *identifier) error {
+		err := seen.add(i)
+		if b.Counted != nil {
+			b.Counted(m.Instances+seen.instances, b.expected)
 		}
-		begun = true
-		// Only the time counts for which the cluster sends nothing, not that of a slow disk or bucket.
-		return writer(func(part []byte) (int, error) {
-			watch.Stop()
-			defer watch.Reset(quiet)
-			return io.MultiWriter(w, pipe).Write(part)
-		}), nil
+		return err
+	}, other: func(r *statev1.Record) error {
+		if r.GetCatalogHeader() == nil && r.GetShardHeader() == nil {
+			return nil
+		}
+		b.starts.Learn(r.GetShardHeader())
+		level = max(level, r.GetCatalogHeader().GetFeatureLevel())
+		restore := cmp.Or(r.GetCatalogHeader().GetRestore(), r.GetShardHeader().GetRestore())
+		if restores = append(restores, restore.GetRevision()); loading(restore) {
+			return errLoading
+		}
+		return nil
+	}}
+	count := writer(func(part []byte) (int, error) {
+		if f.Bytes += int64(len(part)); b.Progress != nil {
+			b.Progress(len(part))
+		}
+		return len(part), nil
 	})
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		err = cause
+	err = b.store.Write(ctx, join(m.Name, f.Name), func(w io.Writer) error {
+		return read(ctx, b.cluster, shard, io.MultiWriter(w, sum, count), func(r io.Reader) (err error) {
+			if shard == 0 {
+				return scan(r, v)
+			}
+			slots, err = b.cover.scan(r, shard, v)
+			return err
+		})
+	})
+	if err != nil {
+		return slots, err
 	}
-	_ = pipe.CloseWithError(err) // nil: the end of the state
-	if wrong := <-scanned; err == nil {
-		err = wrong
+	if f.SHA256 = hex.EncodeToString(sum.Sum(nil)); shard != 0 {
+		f.Slots = new(slotsOf(slots))
 	}
-	return err
+	m.FeatureLevel, m.Files, b.restores = level, append(m.Files, f), append(b.restores, restores...)
+	m.Instances += seen.instances
+	m.Digest.Add(seen.digest)
+	return slots, nil
 }

@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/ring"
 )
 
 // usage is what a node reports of its memory or its disk.
@@ -15,21 +17,30 @@ type usage interface {
 	GetTotalBytes() uint64
 }
 
-// resources are what a restore fills. A node needs at least the size of its part of the backup, and at most growth times
-// that: long histories take more memory than short ones, and a disk has the log and two snapshots. With their default
-// limits, servers refuse data when less than percent of the total is free, or less than reserve if that is lower.
-var resources = []struct {
-	name                     string
-	of                       func(*spexv1.NodeStatus) usage
-	growth, percent, reserve uint64
-}{
-	{"memory", func(n *spexv1.NodeStatus) usage { return n.GetMemory() }, 5, 20, 16 << 30},
-	{"disk space", func(n *spexv1.NodeStatus) usage { return n.GetSpace() }, 4, 5, 2 << 30},
+// resource is what a restore fills. A node needs between least and most percent of the size of its part of the backup. With
+// their default limits, servers refuse data when less than percent of the total is free, or less than reserve if that is lower.
+type resource struct {
+	name                          string
+	of                            func(*spexv1.NodeStatus) usage
+	least, most, percent, reserve uint64
 }
 
-// checkFit refuses a backup that cannot fit into a node, and warns of one that may not. last is the newest restore into the
-// cluster.
-func checkFit(ctx context.Context, c Cluster, last *statev1.Restore, found *content, opts RestoreOptions) error {
+// resourcesAt returns the resources of a cluster with a feature level.
+func resourcesAt(level uint32) []resource {
+	// A store is more compact than a backup, by how much depends on the data. Compactions need room too.
+	disk := resource{"disk space", func(n *spexv1.NodeStatus) usage { return n.GetSpace() }, 20, 200, 5, 2 << 30}
+	if level >= fsm.LevelSplit {
+		return []resource{disk}
+	}
+	// Earlier releases keep their instances in memory, and two snapshots on the disk.
+	disk.least, disk.most = 100, 400
+	return []resource{{"memory", func(n *spexv1.NodeStatus) usage { return n.GetMemory() }, 100, 500, 20, 16 << 30}, disk}
+}
+
+// checkFit refuses a backup that cannot fit into a node, and warns of one that may not. target is the header of the cluster's
+// catalog.
+func checkFit(ctx context.Context, c Cluster, target *statev1.CatalogHeader, found *content, opts RestoreOptions) error {
+	last := target.GetRestore()
 	if loading(last) && bytes.Equal(last.GetBackup(), found.restore.GetBackup()) {
 		return nil // it was checked when it began, and a part of it is there
 	}
@@ -37,7 +48,7 @@ func checkFit(ctx context.Context, c Cluster, last *statev1.Restore, found *cont
 	if err != nil {
 		return err
 	}
-	text, certain := shortage(status, uint64(max(found.bytes, 0)))
+	text, certain := shortage(status, target, uint64(max(found.bytes, 0)))
 	switch {
 	case certain && !opts.Force && !loading(last): // what another restore has left will be dropped
 		return fmt.Errorf("the backup does not fit, and nothing was restored: %s. Give the servers more, add servers, or restore with --force", text)
@@ -48,20 +59,36 @@ func checkFit(ctx context.Context, c Cluster, last *statev1.Restore, found *cont
 }
 
 // shortage describes a node that may lack room for its part of size bytes, or returns "". It prefers one that certainly does.
-func shortage(status *spexv1.GetStatusResponse, size uint64) (text string, certain bool) {
+func shortage(status *spexv1.GetStatusResponse, target *statev1.CatalogHeader, size uint64) (text string, certain bool) {
+	slots := slotsByNode(status, target)
 	for _, n := range status.GetNodes() {
-		part := size * uint64(n.GetReplicas()) / uint64(max(len(status.GetShards()), 1))
-		for _, r := range resources {
+		part := size * slots[n.GetId()] / ring.Slots
+		for _, r := range resourcesAt(target.GetFeatureLevel()) {
 			free, total := r.of(n).GetFreeBytes(), r.of(n).GetTotalBytes()
 			room := free - min(free, total*r.percent/100, r.reserve)
-			if total == 0 || part*r.growth <= room { // without a total, the node does not watch it
+			least, most := part*r.least/100, part*r.most/100
+			if total == 0 || most <= room { // without a total, the node does not watch it
 				continue
 			}
-			text = fmt.Sprintf("node %s needs %d to %d MiB of %s for it, and has room for %d MiB", n.GetName(), part>>20, part*r.growth>>20+1, r.name, room>>20)
-			if part > room {
+			text = fmt.Sprintf("node %s needs %d to %d MiB of %s for it, and has room for %d MiB", n.GetName(), least>>20, most>>20+1, r.name, room>>20)
+			if least > room {
 				return text, true
 			}
 		}
 	}
 	return text, false
+}
+
+// slotsByNode returns how many slots each node has a replica of. Shards that were split are smaller than others.
+func slotsByNode(status *spexv1.GetStatusResponse, target *statev1.CatalogHeader) map[string]uint64 {
+	ofShard, ofNode := map[uint32]uint64{}, map[string]uint64{}
+	for _, r := range target.GetSlots() {
+		ofShard[r.GetShard()] += uint64(r.GetLast() - r.GetFirst() + 1)
+	}
+	for _, s := range status.GetShards() {
+		for _, r := range s.GetReplicas() {
+			ofNode[r.GetNodeId()] += ofShard[s.GetId()]
+		}
+	}
+	return ofNode
 }

@@ -20,8 +20,10 @@ import (
 const (
 	// ManifestName is the file that makes a folder a whole backup.
 	ManifestName = "manifest.json"
-	// format is the version of the layout of a backup.
-	format = 1
+	// format is the newest version of the layout of a backup: its manifest names slots. A cluster that cannot split yet gets
+	// formatNumbered, which has the shards 1 to N, so that the release before can restore it.
+	format         = 2
+	formatNumbered = 1
 	// maxManifestBytes bounds what is read of a damaged manifest.
 	maxManifestBytes = 64 << 20
 	// stamp is the form of the names of backups. Machines that begin at the same second do not share a folder.
@@ -44,7 +46,7 @@ type Manifest struct {
 	Instances    uint64 `json:"instances"`
 	// Digest is a hash of all identifiers with their histories and requests. It does not depend on shards.
 	Digest Digest `json:"digest"`
-	// Files has the shards in order, and the catalog at last.
+	// Files has the shards in the order of their slots, and the catalog at last.
 	Files []File `json:"files"`
 	// Checksum is the SHA-256 of the manifest without it.
 	Checksum string `json:"checksum"`
@@ -57,6 +59,8 @@ type File struct {
 	Shard  uint32 `json:"shard"`
 	Bytes  int64  `json:"bytes"`
 	SHA256 string `json:"sha256"`
+	// Slots is nil for the catalog, and in format 1.
+	Slots *Slots `json:"slots,omitempty"`
 }
 
 // Bytes returns the size of all snapshots.
@@ -96,13 +100,18 @@ func decodeManifest(data []byte) (*Manifest, error) {
 	if !bytes.Equal(again, data) {
 		return nil, errors.New("it is damaged: its bytes do not have the checksum that it names")
 	}
-	if m.Format != format || len(m.Files) < 2 {
+	if m.Format < formatNumbered || len(m.Files) < 2 {
 		return nil, errors.New("it does not describe a backup")
 	}
+	has := map[uint32]bool{}
 	for i, f := range m.Files {
-		if want := fileName(f.Shard); f.Name != want || f.Shard != uint32(i+1)%uint32(len(m.Files)) {
+		if want := fileName(f.Shard); f.Name != want {
 			return nil, fmt.Errorf("it has the file %q in place of %q", f.Name, want)
 		}
+		if has[f.Shard] || (f.Shard == 0) != (i == len(m.Files)-1) {
+			return nil, fmt.Errorf("it has the file %q twice, or in the wrong place", f.Name)
+		}
+		has[f.Shard] = true
 	}
 	return m, nil
 }

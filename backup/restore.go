@@ -1,13 +1,11 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"sync"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -29,6 +27,14 @@ type RestoreOptions struct {
 	Force bool
 	// Warn is told what the caller should know, although the restore goes on. It may be nil.
 	Warn func(text string)
+	// Stage is told what the restore does next, and about how many bytes Progress will be told of for it. It may be nil.
+	Stage func(doing string, bytes int64)
+}
+
+func (o RestoreOptions) stage(doing string, bytes int64) {
+	if o.Stage != nil {
+		o.Stage(doing, bytes)
+	}
 }
 
 func (o RestoreOptions) warn(text string) {
@@ -51,12 +57,13 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if target.GetFeatureLevel() < m.FeatureLevel { // its nodes would halt at records that they do not know
 		return nil, fmt.Errorf("the backup has feature level %d, and the cluster has level %d: upgrade all nodes first", m.FeatureLevel, target.GetFeatureLevel())
 	}
+	opts.stage("checking the backup", m.Bytes())
 	found, err := readContent(ctx, s, name, m, opts.Progress)
 	if err != nil {
 		return nil, err
 	}
 	found.restore.Backup = sum[:]
-	if err := checkFit(ctx, c, target.GetRestore(), found, opts); err != nil {
+	if err := checkFit(ctx, c, target, found, opts); err != nil {
 		return nil, err
 	}
 	if len(found.tokens) > 0 && !opts.Tokens {
@@ -66,12 +73,14 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	if err := r.begin(ctx); err != nil {
 		return nil, err
 	}
+	opts.stage("restoring", m.Bytes())
 	if err := r.sendCatalog(ctx, opts.Tokens); err != nil {
 		return nil, fmt.Errorf("restore the catalog: %w", err)
 	}
 	if err := r.sendShards(ctx, s, name, m); err != nil {
 		return nil, err
 	}
+	opts.stage("comparing with the backup", found.bytes)
 	if err := r.end(ctx, m.Instances); err != nil {
 		return nil, err
 	}
@@ -119,19 +128,6 @@ func Cancel(ctx context.Context, c Cluster) (cancelled bool, err error) {
 	}
 	_, err = c.Restore(ctx, &spexv1.RestoreRequest{Step: &spexv1.RestoreRequest_End{End: &spexv1.EndRestore{Revision: restore.GetRevision(), Cancel: true}}})
 	return err == nil, err
-}
-
-func catalogHeader(ctx context.Context, c Cluster) (h *statev1.CatalogHeader, err error) {
-	for range attempts {
-		err = read(ctx, c, 0, io.Discard, nil, func(r *statev1.Record) error {
-			h = cmp.Or(r.GetCatalogHeader(), h)
-			return nil
-		})
-		if !errors.Is(err, errAgain) {
-			break
-		}
-	}
-	return h, err
 }
 
 // restorer sends the content of a backup to the shards of the new cluster.
@@ -270,7 +266,7 @@ func (r *restorer) distribute(ctx context.Context, fail context.CancelCauseFunc,
 func (r *restorer) distributeFile(ctx context.Context, s Store, name string, f File) error {
 	tables := map[fsm.SpecKey][32]byte{}
 	return openFile(ctx, s, name, f, r.progress, func(in io.Reader) error {
-		return scan(in, func(i *identifier) error {
+		return (&cover{founding: r.content.founding}).scanFile(in, f, visitor{one: func(i *identifier) error {
 			key := fsm.SpecKeyOf(i.head.GetSpec())
 			r.content.versions[key].fit(i, tables[key])
 			i.shorten(fsm.MaxUploadBytes - partBytes)
@@ -289,7 +285,7 @@ func (r *restorer) distributeFile(ctx context.Context, s Store, name string, f F
 				}
 			}
 			return errors.Join(to.need(ctx, key), to.add(ctx, i.records))
-		}, func(rec *statev1.Record) error {
+		}, other: func(rec *statev1.Record) error {
 			switch kind := rec.GetKind().(type) {
 			case *statev1.Record_Spec:
 				tables[fsm.SpecKeyOf(kind.Spec.GetSpec())] = tableHash(kind.Spec.GetFrontierTable())
@@ -300,7 +296,7 @@ func (r *restorer) distributeFile(ctx context.Context, s Store, name string, f F
 				return r.of(kind.Held.GetKey()).add(ctx, []*statev1.Record{rec})
 			}
 			return nil
-		})
+		}})
 	})
 }
 
@@ -331,50 +327,6 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 		if err := l.flush(ctx); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// readBack reads what a shard has. One that got no records may hear of the restore a little later.
-func (r *restorer) readBack(ctx context.Context, shard uint32) (tally, error) {
-	count := writer(func(part []byte) (int, error) { r.progress(len(part)); return len(part), nil })
-	for attempt := 1; ; attempt++ {
-		var seen tally
-		var follows uint64
-		err := read(ctx, r.cluster, shard, count, seen.add, func(rec *statev1.Record) error {
-			follows = max(follows, rec.GetShardHeader().GetRestore().GetRevision())
-			return nil
-		})
-		switch {
-		case err == nil && follows == r.revision:
-			return seen, nil
-		case err == nil && (follows > r.revision || attempt == attempts):
-			return seen, fmt.Errorf("shard %d follows the restore %d instead of %d: another restore runs, or the shard was slow; try again", shard, follows, r.revision)
-		case err != nil && (!errors.Is(err, errAgain) || attempt == attempts):
-			return seen, fmt.Errorf("read shard %d to compare it with the backup: %w", shard, err)
-		}
-		select {
-		case <-time.After(100 * time.Millisecond << attempt):
-		case <-ctx.Done():
-			return seen, context.Cause(ctx)
-		}
-	}
-}
-
-// compare reads what the new cluster has, and compares it with what was sent.
-func (r *restorer) compare(ctx context.Context, instances uint64) error {
-	var there tally
-	for _, l := range r.shards {
-		seen, err := r.readBack(ctx, l.shard)
-		if err != nil {
-			return err
-		}
-		there.digest.Add(seen.digest)
-		there.instances += seen.instances
-	}
-	if there != r.sent || there.instances != instances {
-		return fmt.Errorf("the cluster has %d instances with the digest %s, but the backup has %d with %s: the cluster stays closed; try again, and report this if it remains",
-			there.instances, there.digest, r.sent.instances, r.sent.digest)
 	}
 	return nil
 }

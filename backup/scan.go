@@ -8,41 +8,54 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// scan reads a snapshot of a shard. It passes whole identifiers to one, and every other record to other. Either may be nil.
-func scan(r io.Reader, one func(*identifier) error, other func(*statev1.Record) error) error {
+// visitor takes the content of a snapshot. Each function may be nil.
+type visitor struct {
+	// one takes whole identifiers, and other every other record.
+	one   func(*identifier) error
+	other func(*statev1.Record) error
+	// raw takes each encoded record, after other has. It must not keep it.
+	raw func([]byte) error
+}
+
+// scan reads a snapshot. It keeps one identifier at a time in memory.
+func scan(r io.Reader, v visitor) error {
 	var open *identifier
 	flush := func() error {
 		done := open
 		open = nil
-		if done == nil || one == nil {
+		if done == nil || v.one == nil {
 			return nil
 		}
-		return one(done)
+		return v.one(done)
 	}
-	err := snapshot.Read(r, func(raw []byte) error {
-		if one == nil && ofIdentifier(raw) {
-			return nil
-		}
-		return snapshot.Decode(raw, func(rec *statev1.Record) error {
-			switch kind := rec.GetKind().(type) {
-			case *statev1.Record_Instance:
-				if err := flush(); err != nil {
-					return err
-				}
-				open = &identifier{head: kind.Instance, records: []*statev1.Record{rec}}
-				return nil
-			case *statev1.Record_History, *statev1.Record_Window:
-				if open == nil {
-					return errors.New("a history comes before its instance")
-				}
-				open.records = append(open.records, rec)
-				return nil
-			}
-			if err := flush(); err != nil || other == nil {
+	visit := func(rec *statev1.Record) error {
+		switch kind := rec.GetKind().(type) {
+		case *statev1.Record_Instance:
+			if err := flush(); err != nil {
 				return err
 			}
-			return other(rec)
-		})
+			open = &identifier{head: kind.Instance, records: []*statev1.Record{rec}}
+			return nil
+		case *statev1.Record_History, *statev1.Record_Window:
+			if open == nil {
+				return errors.New("a history comes before its instance")
+			}
+			open.records = append(open.records, rec)
+			return nil
+		}
+		if err := flush(); err != nil || v.other == nil {
+			return err
+		}
+		return v.other(rec)
+	}
+	err := snapshot.Read(r, func(raw []byte) (err error) {
+		if v.one != nil || !ofIdentifier(raw) {
+			err = snapshot.Decode(raw, visit)
+		}
+		if err != nil || v.raw == nil {
+			return err
+		}
+		return v.raw(raw)
 	})
 	if err != nil {
 		return err

@@ -11,8 +11,8 @@ import (
 	"github.com/spexio/spex/fsm"
 )
 
-// Verify checks a backup: each byte of it, that no file is missing or foreign, and that the machines can load all states.
-// It needs as much memory as the largest shard.
+// Verify checks a backup: each byte of it, that no file is missing or foreign, that it has each slot exactly once, and that
+// the machines can load all states. It keeps no instances in memory.
 func Verify(ctx context.Context, s Store, name string, progress Progress) (*Manifest, error) {
 	m, _, err := ReadManifest(ctx, s, name)
 	if err != nil {
@@ -36,11 +36,25 @@ func Verify(ctx context.Context, s Store, name string, progress Progress) (*Mani
 	for file := range there {
 		return nil, fmt.Errorf("%s does not belong to the backup: remove it", s.String(file))
 	}
+	slots, err := m.newCover(ctx, s, name)
+	if err != nil {
+		return nil, err
+	}
 	var seen tally
 	for _, f := range m.Files {
-		if err := m.load(ctx, s, name, f, &seen, progress); err != nil {
-			return nil, fmt.Errorf("%s: %w", s.String(join(name, f.Name)), err)
+		err := openFile(ctx, s, name, f, progress, func(r io.Reader) error {
+			if f.Shard == 0 {
+				return fsm.NewCatalog().Restore(r)
+			}
+			var load trialLoad
+			return load.end(slots.scanFile(r, f, visitor{one: seen.add, other: load.begin, raw: load.record}))
+		})
+		if err != nil {
+			return nil, err
 		}
+	}
+	if err := slots.checkBackup(s, name); err != nil {
+		return nil, err
 	}
 	if seen.digest != m.Digest || seen.instances != m.Instances {
 		return nil, fmt.Errorf("%s has %d instances with the digest %s, but its manifest names %d with %s", s.String(name), seen.instances, seen.digest, m.Instances, m.Digest)
@@ -48,32 +62,27 @@ func Verify(ctx context.Context, s Store, name string, progress Progress) (*Mani
 	return m, nil
 }
 
-// load reads a file twice: for its checksum and digest, then into a machine, which checks what a node would check.
-func (m *Manifest) load(ctx context.Context, s Store, name string, f File, seen *tally, progress Progress) error {
-	if err := openFile(ctx, s, name, f, progress, func(r io.Reader) error { return scan(r, seen.add, nil) }); err != nil {
-		return err
-	}
-	return openFile(ctx, s, name, f, func(int) {}, func(r io.Reader) error {
-		if f.Shard == 0 {
-			return fsm.NewCatalog().Restore(r)
-		}
-		return fsm.NewShard().Restore(r)
-	})
-}
-
-// openFile has use read a file of a backup, and then checks the SHA-256 of all that the file has.
+// openFile has use read a file of a backup, and then checks the SHA-256 of all that the file has. Errors
+// name the file.
 func openFile(ctx context.Context, s Store, name string, f File, progress Progress, use func(io.Reader) error) error {
 	r, err := s.Open(ctx, join(name, f.Name))
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+	if err := f.read(ctx, r, progress, use); err != nil {
+		return fmt.Errorf("%s: %w", s.String(join(name, f.Name)), err)
+	}
+	return nil
+}
+
+func (f File) read(ctx context.Context, r io.Reader, progress Progress, use func(io.Reader) error) error {
 	sum := sha256.New()
 	counted := io.TeeReader(r, io.MultiWriter(sum, writer(func(part []byte) (int, error) {
 		progress(len(part))
 		return len(part), ctx.Err()
 	})))
-	err = use(counted)
+	err := use(counted)
 	// The file is damaged if its checksum differs, whatever use has made of it.
 	if _, failed := io.Copy(io.Discard, counted); failed != nil {
 		return failed

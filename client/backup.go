@@ -15,7 +15,19 @@ import (
 // that was acknowledged before the call. begin returns where an attempt writes the state. The client calls it again, and
 // begins from the start, when a connection breaks. The call may take any time, but gives up when attempts have failed for
 // Options.Timeout without any data.
+//
+// The states of all shards have each instance once, also if shards are split meanwhile: that of a shard which the cluster
+// began with has the records of all that were split off it, each after its own header, and theirs are empty.
 func (c *Client) ReadState(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error {
+	return c.readState(ctx, &spexv1.ReadStateRequest{Shard: shard}, begin)
+}
+
+// ReadShard is ReadState for the slots that the shard has now. Its header names them once it has taken part in a split.
+func (c *Client) ReadShard(ctx context.Context, shard uint32, begin func() (io.Writer, error)) error {
+	return c.readState(ctx, &spexv1.ReadStateRequest{Shard: shard, OwnSlots: true}, begin)
+}
+
+func (c *Client) readState(ctx context.Context, req *spexv1.ReadStateRequest, begin func() (io.Writer, error)) error {
 	ctx, done, err := c.startUnboundedCall(ctx)
 	if err != nil {
 		return err
@@ -26,7 +38,7 @@ func (c *Client) ReadState(ctx context.Context, shard uint32, begin func() (io.W
 	var local error // a failure on this side, which no other node can mend
 	heard := time.Now()
 	err = c.attempts(ctx, &progress{call: call{name: "ReadState", unbounded: true}}, func(ctx context.Context, ep *endpoint) (sent bool, err error) {
-		stream, err := spexv1.NewBackupServiceClient(ep.conn).ReadState(ctx, &spexv1.ReadStateRequest{Shard: shard})
+		stream, err := spexv1.NewBackupServiceClient(ep.conn).ReadState(ctx, req)
 		sent = err == nil
 		for w := io.Writer(nil); err == nil; {
 			var part *spexv1.ReadStateResponse

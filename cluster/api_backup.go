@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/cluster/states"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/shardparts"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -22,22 +23,51 @@ import (
 const stateHole = 10 * time.Second
 
 // ReadState sends the state of a shard, or of the catalog, in the format of snapshots. It has everything that was
-// acknowledged before the call. A follower that is up to date sends it if there is one, since the leader has more to do.
+// acknowledged before the call. A caller that does not follow splits gets the shards as the cluster began with them.
 func (n *Node) ReadState(ctx context.Context, req *spexv1.ReadStateRequest, send func([]byte) error) error {
-	id := req.GetShard()
+	id, catalog := req.GetShard(), n.catalog.machine
 	if id == store.CatalogGroup {
 		if err := n.catalog.refresh(ctx); err != nil {
 			return err
 		}
-		return states.Write(n.catalog.machine, send)
+		return states.Write(catalog, send)
 	}
 	// A scheduled backup gets nothing. A restore that is under way reads the shards to compare them with its backup.
-	if n.AwaitsRestore() && n.catalog.machine.CheckLoaded() == nil {
+	if n.AwaitsRestore() && catalog.CheckLoaded() == nil {
 		return n.errAwaitsRestore()
 	}
-	p := n.catalog.machine.Placement(id)
-	if p == nil {
-		return fsm.Errorf(invalidArgument, "there is no shard %d", id)
+	read := func(id uint32, send func([]byte) error) error { return n.readShard(ctx, id, send) }
+	if req.GetOwnSlots() {
+		return read(id, send)
+	}
+	if _, err := n.placementOf(ctx, id); err != nil {
+		return err
+	}
+	if catalog.Origin(id) == nil {
+		return shardparts.Join(id, catalog.FirstSlots(id), read, send)
+	}
+	return shardparts.Empty(catalog.Restored(), send)
+}
+
+// placementOf returns the placement of a shard, which may be new.
+func (n *Node) placementOf(ctx context.Context, id uint32) (*statev1.ShardPlacement, error) {
+	if n.catalog.machine.Placement(id) == nil {
+		if err := n.catalog.refresh(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if p := n.catalog.machine.Placement(id); p != nil {
+		return p, nil
+	}
+	return nil, fsm.Errorf(invalidArgument, "there is no shard %d", id)
+}
+
+// readShard sends the snapshot of a shard. A follower that is up to date sends it if there is one, since the leader has
+// more to do.
+func (n *Node) readShard(ctx context.Context, id uint32, send func([]byte) error) error {
+	p, err := n.placementOf(ctx, id)
+	if err != nil {
+		return err
 	}
 	target := &peerv1.Target{Group: id}
 	read, err := onLeader(ctx, n, id, reads, &peerv1.ReadIndexRequest{Target: target}, n.ReadIndex, n.cfg.Peers.ReadIndex)
@@ -153,14 +183,18 @@ func (n *Node) Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1
 	if err != nil {
 		return nil, err
 	}
-	resp := &spexv1.RestoreResponse{Ranges: n.slotRanges()}
+	resp := &spexv1.RestoreResponse{}
 	if shard == store.CatalogGroup {
 		res, err := n.catalog.propose(ctx, cmd)
-		if err == nil {
+		if err == nil && req.GetBegin() != nil { // no shard splits from now on, but one may just have
+			err = n.catalog.refresh(ctx)
+		}
+		if resp.Ranges = n.slotRanges(); err == nil {
 			resp.Revision = res.Version
 		}
 		return resp, err
 	}
+	resp.Ranges = n.slotRanges()
 	ask := &peerv1.ProposeRequest{Target: &peerv1.Target{Group: shard}, Command: cmd}
 	done, err := onLeader(ctx, n, shard, writes, ask, n.Propose, n.cfg.Peers.Propose)
 	if err == nil && done.GetError() != nil {

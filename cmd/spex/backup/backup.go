@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,15 +64,6 @@ func (p *places) find(ctx context.Context, a *cli.App, target string) (s backup.
 	return s, name, err
 }
 
-// counter shows how many bytes went by.
-type counter struct{ bytes atomic.Int64 }
-
-func (c *counter) add(n int) { c.bytes.Add(int64(n)) }
-
-func (c *counter) line(what string) func() string {
-	return func() string { return fmt.Sprintf("%s: %s", what, showBytes(c.bytes.Load())) }
-}
-
 // NewCommand returns the command spex backup.
 func NewCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
@@ -113,10 +103,9 @@ cluster stay, also of the one that this cluster was restored from.`,
 			}
 			ctx := cmd.Context()
 			return withClient(ctx, a, func(c *client.Client) error {
-				var seen counter
-				bar := a.StartProgress(seen.line("backing up"))
-				m, err := backup.Create(ctx, c, s, a.Now, seen.add)
-				bar.Stop()
+				seen := startMeter(a, "backing up", 0)
+				m, err := backup.CreateWith(ctx, c, s, backup.CreateOptions{Now: a.Now, Progress: seen.add, Counted: seen.count})
+				seen.stop()
 				if err != nil {
 					return err
 				}
@@ -159,10 +148,10 @@ func newVerifyCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify BACKUP",
 		Short: "Check every byte of a backup, and that a cluster could load it",
-		Long: `Check every byte of a backup, that no file is missing or foreign, and that a
-cluster could load all states. BACKUP is the folder of a backup, or a TARGET:
-then the backup is checked that 'spex restore TARGET' would take. The command asks
-no cluster. It needs as much memory as the largest shard.`,
+		Long: `Check every byte of a backup, that no file is missing or foreign, that it has each
+slot exactly once, and that a cluster could load all states. BACKUP is the folder
+of a backup, or a TARGET: then the backup is checked that 'spex restore TARGET'
+would take. The command asks no cluster.`,
 		Example: "  spex backup verify /var/backups/spex",
 		Args:    cli.ExactArgs("BACKUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -170,10 +159,13 @@ no cluster. It needs as much memory as the largest shard.`,
 			if err != nil {
 				return err
 			}
-			var seen counter
-			bar := a.StartProgress(seen.line("checking"))
-			m, err := backup.Verify(cmd.Context(), s, name, seen.add)
-			bar.Stop()
+			m, _, err := backup.ReadManifest(cmd.Context(), s, name)
+			if err != nil {
+				return err
+			}
+			seen := startMeter(a, "checking", m.Bytes())
+			m, err = backup.Verify(cmd.Context(), s, name, seen.add)
+			seen.stop()
 			if err != nil {
 				return err
 			}

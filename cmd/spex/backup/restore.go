@@ -64,7 +64,7 @@ cluster keeps its own id, nodes and tokens. Needs the role admin.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&opts.Tokens, "tokens", false, "restore the tokens, and the grants of certificates, too")
-	f.BoolVar(&opts.Force, "force", false, "restore although a node lacks the memory or the disk space for the backup")
+	f.BoolVar(&opts.Force, "force", false, "restore although a node lacks the room for the backup")
 	f.BoolVar(&cancel, "cancel", false, "drop what an unfinished restore has left: the cluster is fresh again then")
 	f.BoolVar(&empty, "start-empty", false, "restore nothing, and let a cluster with --await-restore serve")
 	p.flags(cmd)
@@ -72,16 +72,10 @@ cluster keeps its own id, nodes and tokens. Needs the role admin.`,
 }
 
 func restore(ctx context.Context, a *cli.App, c *client.Client, s backup.Store, name string, opts backup.RestoreOptions) error {
-	var seen counter
-	bar := a.StartProgress(seen.line("restoring"))
-	opts.Progress = seen.add
-	opts.Warn = func(text string) {
-		bar.Stop()
-		a.Warnf("%s", text)
-		bar = a.StartProgress(seen.line("restoring"))
-	}
+	seen := startMeter(a, "restoring", 0)
+	opts.Progress, opts.Stage, opts.Warn = seen.add, seen.stage, seen.warn
 	m, err := backup.Restore(ctx, c, s, name, opts)
-	bar.Stop()
+	seen.stop()
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ backup:
   # A secret whose key 'tokens' has a token with the role backup. Empty: the job has the admin tokens, if there are any.
   tokenSecret: ""
   iam: false # let the role of the service account give the credentials
-  activeDeadlineSeconds: 7200 # a job that takes longer is ended, so that the next one can begin
+  activeDeadlineSeconds: 43200 # a job that takes longer is ended, so that the next one can begin
 
 # A Deployment of 'spex ingest' for each entry, see docs/kubernetes.md.
 #   mapping      the mapping as YAML, or as the text of its file. It goes into a ConfigMap, and its name into the Deployment's

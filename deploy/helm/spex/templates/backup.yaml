@@ -21,7 +21,7 @@ spec:
     spec:
       backoffLimit: 2
       # No further backup begins while one hangs.
-      activeDeadlineSeconds: {{ .activeDeadlineSeconds | default 7200 | int }}
+      activeDeadlineSeconds: {{ .activeDeadlineSeconds | default 43200 | int }}
       template: {{- include "spex.jobTemplate" (merge $job $) | nindent 8 }}
 {{- end }}
 {{- end }}
