@@ -22,10 +22,9 @@ func overwriteVerdict(s *Shard, c *statev1.RecordVerdict) {
 	if rec == nil || rec.live == nil || rec.live.incarnation != ref.Incarnation || !rec.live.history.has(ref.Seq) {
 		return
 	}
-	next := s.records.own(rec)
-	st := *next.live.history.at(ref.Seq)
+	st := *rec.live.history.at(ref.Seq)
 	st.verdict, st.judgement = j.GetVerdict(), j
-	next.live.history.set(ref.Seq, st)
-	next.window.SetVerdict(ref.Incarnation, ref.Seq, j.GetVerdict())
-	s.put(next)
+	rec.live.history.set(ref.Seq, st)
+	rec.window.SetVerdict(ref.Incarnation, ref.Seq, j.GetVerdict())
+	s.put(rec)
 }

@@ -169,7 +169,9 @@ func (c *Catalog) supports(cmd *statev1.Command) bool {
 	return false
 }
 
-func (c *Catalog) begin(int) {}
+func (c *Catalog) begin([]*statev1.Command) {}
+
+func (c *Catalog) end() {}
 
 func (c *Catalog) done(version uint64, changed bool) Result {
 	return Result{Value: &CatalogResult{Index: c.applied, Version: version, Changed: changed}}

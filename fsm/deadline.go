@@ -1,11 +1,9 @@
 package fsm
 
 import (
-	"cmp"
 	"math"
 	"time"
 
-	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/internal/rules"
@@ -28,43 +26,7 @@ const (
 	deadlineKinds
 )
 
-// deadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is
-// still in time, or at which the instance is still too young to be pruned. The deadline has passed only after that
-// instant.
-type deadline struct {
-	at  int64
-	ref StepRef
-}
-
-func (d deadline) less(o deadline) bool {
-	if d.at != o.at {
-		return d.at < o.at
-	}
-	return d.ref.Compare(o.ref) < 0
-}
-
-// deadlineGroup holds the deadlines of one kind, in order, of all instances of a specification version that are in
-// one state. The shard acts only on deadlines that count (see Shard.counts). Whether a deadline counts depends on
-// the specification, its model and the state, but not on the instance. So all deadlines of a group count, or none
-// does. The shard checks this when it looks for a deadline, so that a change of a model need not update any instance.
-//
-// The groups are computed from the instances, so snapshots leave them out.
-type deadlineGroup struct {
-	kind  deadlineKind
-	spec  SpecKey
-	state string
-	// restored is set for instances whose deadlines count from the end of a restore, as their members do.
-	restored bool
-	// members is never empty while the group is in the index.
-	members *btree.BTreeG[deadline]
-}
-
-func (g deadlineGroup) less(o deadlineGroup) bool {
-	if c := cmp.Or(cmp.Compare(g.kind, o.kind), g.spec.Compare(o.spec), cmp.Compare(g.state, o.state)); c != 0 {
-		return c < 0
-	}
-	return o.restored && !g.restored
-}
+func (k deadlineKind) trait() traits { return hasTimeout << k }
 
 // instanceRules has the rules of a specification about the age of its instances. It is immutable.
 type instanceRules struct {
@@ -154,53 +116,6 @@ func (s *Shard) pastDeadline(kind deadlineKind, inst *instance) (at int64, over 
 	return at, ok && s.now > at && s.counts(p, kind, inst.state)
 }
 
-// schedule adds the deadlines of an instance to the index, and unschedule removes them. Every change of the
-// last step of an instance must happen between unschedule and schedule.
-func (s *Shard) schedule(key Key, inst *instance) { s.index(key, inst, s.addDeadline) }
-
-func (s *Shard) unschedule(key Key, inst *instance) { s.index(key, inst, s.removeDeadline) }
-
-func (s *Shard) index(key Key, inst *instance, change func(deadlineGroup, deadline)) {
-	if s.clockless {
-		return
-	}
-	p := s.spec(inst.spec)
-	if due, ok := rules.Next(inst.rules); ok {
-		change(deadlineGroup{kind: ruleDeadline, spec: inst.spec}, deadline{at: due, ref: inst.ref(key)})
-	}
-	for kind := range deadlineKinds {
-		if d, ok := p.allows(kind, inst); ok {
-			last := inst.history.at(inst.seq).time
-			restored := s.restore.covers(last)
-			if restored {
-				last = 0
-			}
-			change(deadlineGroup{kind: kind, spec: inst.spec, state: inst.state, restored: restored}, deadline{at: last + d, ref: inst.ref(key)})
-		}
-	}
-}
-
-func (s *Shard) addDeadline(name deadlineGroup, d deadline) {
-	g, ok := s.deadlines.Get(name)
-	if !ok {
-		g = name
-		g.members = newTree(deadline.less)
-		s.deadlines.Set(g)
-	}
-	g.members.Set(d)
-	s.soonest = min(s.soonest, d.at)
-}
-
-func (s *Shard) removeDeadline(name deadlineGroup, d deadline) {
-	g, ok := s.deadlines.Get(name)
-	if !ok {
-		return
-	}
-	if g.members.Delete(d); g.members.Len() == 0 {
-		s.deadlines.Delete(g)
-	}
-}
-
 // Due is an instance whose deadline has passed.
 type Due struct {
 	// Ref is the last step of the instance.
@@ -231,7 +146,7 @@ func (d Due) Command() *statev1.Command {
 // later change of an instance or of a model may add an earlier deadline; see Soonest.
 //
 // The time that Due takes grows with the number of pairs of specification and state that have instances with
-// deadlines, not with the number of instances.
+// deadlines, and with the cache, not with the number of instances.
 func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -247,23 +162,20 @@ func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 		due = append(due, Due{Ref: StepRef{Key: e.key}, Held: true, At: time.Unix(0, e.at)})
 		return true
 	})
-	s.deadlines.Scan(func(g deadlineGroup) bool {
-		if !s.counts(s.spec(g.spec), g.kind, g.state) {
-			return true
+	if len(due) != limit {
+		d := &deadlineSearch{Shard: s, now: at, soonest: soonest, passed: best[deadline]{limit: math.MaxInt, compare: deadline.compare}}
+		if limit > 0 {
+			d.passed.limit = limit - len(due)
 		}
-		g.members.Scan(func(d deadline) bool {
-			if g.restored {
-				d.at += s.restore.ended
-			}
-			if len(due) == limit || d.at >= at {
-				soonest = min(soonest, d.at)
-				return false
-			}
-			due = append(due, Due{Ref: d.ref, Prune: g.kind == pruneDeadline, At: time.Unix(0, d.at)})
-			return true
-		})
-		return len(due) < limit
-	})
+		if err := d.run(); err != nil {
+			s.fail(err)
+			return nil, time.Time{}
+		}
+		for _, p := range d.passed.sorted() {
+			due = append(due, Due{Ref: p.ref, Prune: p.kind == pruneDeadline, At: time.Unix(0, p.at)})
+		}
+		soonest = d.soonest
+	}
 	if len(due) == 0 && soonest != noDeadline {
 		next = time.Unix(0, soonest)
 	}

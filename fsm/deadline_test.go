@@ -331,8 +331,8 @@ func TestDueIsBounded(t *testing.T) {
 			}
 		}
 	}
-	if st := s.Stats(); st.Instances != 0 || s.deadlines.Len() != 0 {
-		t.Fatalf("%+v with %d groups of deadlines", st, s.deadlines.Len())
+	if due, next := s.Due(time.Unix(0, maxTime), 1); s.Stats().Instances != 0 || len(due) > 0 || !next.IsZero() {
+		t.Fatalf("%+v with the deadlines %v and %v", s.Stats(), due, next)
 	}
 }
 

@@ -54,10 +54,7 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 func (s *Shard) eraseRecord(rec *record) {
 	if in := rec.live; in != nil {
 		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: in.ref(rec.key).Proto(), State: in.state})
-		s.unschedule(rec.key, in)
 		s.live--
-	} else {
-		s.expiring.Delete(rec.expiry())
 	}
 	s.marks.keep(rec.key, groupOf(rec.key), rec.positions.all())
 	s.remove(rec)
@@ -69,7 +66,7 @@ func (s *Shard) markIfErased(k *statev1.Key) {
 	if s.erased.Number == 0 {
 		return
 	}
-	if _, known := s.records.tree.Get(&slot{key: KeyOf(k)}); !known && s.heldBy(KeyOf(k)) == nil {
+	if s.record(KeyOf(k)) == nil && s.heldBy(KeyOf(k)) == nil {
 		s.erased.Index = s.applied
 	}
 }

@@ -241,7 +241,6 @@ func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 	}
 	s.setHeld(key, append(steps, st))
 	if rec != nil && rec.live != nil && len(rec.lost) > 0 {
-		rec = s.records.own(rec)
 		rec.forgetLost(c.GetRequestId())
 		s.put(rec)
 	}

@@ -25,7 +25,7 @@ func (s *Shard) heldViews(rec *record, key Key) []*HeldView {
 func (s *Shard) Held(key Key) []*HeldView {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.heldViews(s.record(key), key)
+	return s.heldViews(s.records.peek(key), key)
 }
 
 // Uninitialised lists up to limit identifiers of a namespace that no instance uses, and whose first held step arrived
@@ -40,7 +40,7 @@ func (s *Shard) Uninitialised(namespace, after, through string, before time.Time
 			return false
 		}
 		first := time.Unix(0, h.steps[0].at)
-		if rec := s.record(h.key); h.key.ID != after && first.Before(before) && (rec == nil || rec.live == nil) {
+		if rec := s.records.peek(h.key); h.key.ID != after && first.Before(before) && (rec == nil || rec.live == nil) {
 			list = append(list, &InstanceView{Key: h.key, CreatedAt: first, UpdatedAt: first, Conformance: conformance.Pending, Held: s.heldViews(rec, h.key)})
 		}
 		return true

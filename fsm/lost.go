@@ -37,13 +37,12 @@ func (s *Shard) lose(rec *record, key Key, st heldStep, reason typesv1.LossReaso
 func (s *Shard) keepLost(rec *record, key Key, lost *statev1.LostStepRecord) {
 	next := &record{key: key}
 	if rec != nil {
-		next = s.records.own(rec)
+		next = rec
 	}
 	next.forgetLost(lost.GetRequestId())
 	next.lost = append(slices.Clip(next.lost[max(0, len(next.lost)+1-maxLost):]), lost)
 	if next.live == nil {
 		next.deletedAt = s.now
-		s.expiring.Set(next.expiry())
 	}
 	s.put(next)
 }
@@ -68,7 +67,7 @@ func (r *record) lostFor(spec string) []*statev1.LostStepRecord {
 func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if rec := s.record(key); rec != nil && outside(rec, specs) == nil {
+	if rec := s.records.peek(key); rec != nil && outside(rec, specs) == nil {
 		return rec.lost
 	}
 	return nil

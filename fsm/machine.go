@@ -17,7 +17,7 @@ import (
 
 // FeatureLevel is the newest level of entries that this build can apply. A
 // leader proposes nothing above the level that the catalog allows.
-const FeatureLevel = 7
+const FeatureLevel = 8
 
 // levelCounts is the first feature level at which shards count transitions, and follow the runs of instances
 // while a model learns.
@@ -82,9 +82,10 @@ type handler interface {
 	// supports reports whether a command belongs to the machine. applyEntry does not call it for the commands
 	// that every machine has.
 	supports(*statev1.Command) bool
-	// applyEntry calls begin after it has accepted an entry and before it applies the commands.
-	begin(commands int)
+	// applyEntry calls begin after it has accepted an entry and before it applies the commands, and end after them.
+	begin([]*statev1.Command)
 	apply(*statev1.Command) Result
+	end()
 }
 
 // Applied returns the log index of the last applied entry.
@@ -127,7 +128,7 @@ func (m *machine) applyEntry(index uint64, data []byte, h handler) ([]Result, er
 	}
 	m.applied, m.now, m.level = index, now, entry.GetFeatureLevel()
 	m.stage.Expire(now)
-	h.begin(len(entry.GetCommands()))
+	h.begin(entry.GetCommands())
 	results := make([]Result, len(entry.GetCommands()))
 	for i, cmd := range entry.GetCommands() {
 		switch kind := cmd.GetKind().(type) {
@@ -139,6 +140,7 @@ func (m *machine) applyEntry(index uint64, data []byte, h handler) ([]Result, er
 			results[i] = h.apply(cmd)
 		}
 	}
+	h.end()
 	return results, nil
 }
 

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/spexio/spex/internal/conformance"
@@ -18,9 +19,8 @@ const (
 	moveWork = 20
 	// maxMoves bounds the instances of a command, so that their identifiers fit in a log entry.
 	maxMoves = 200
-	// maxPlanned and maxPassed bound the instances that a read returns and looks at, so that it delays Apply only briefly.
+	// maxPlanned bounds the instances that a read returns, so that it delays Apply only briefly.
 	maxPlanned = 1000
-	maxPassed  = 20_000
 )
 
 // Why an instance stays; see spexv1.StayedInstances.
@@ -46,51 +46,45 @@ type Move struct {
 // moves the others; it is nil if there are none. first is that of Catalog.FirstVersion. next is the parameter after for the next
 // call, empty at the end.
 func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Move, cmd *statev1.Command, next string, err error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	p, refused := s.specForMigration(to)
-	if refused != nil {
-		return nil, nil, "", refused
-	}
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
-	next = s.instancesOf(to, after, func(at *slot, version uint64) bool {
-		m := Move{ID: at.key.ID, From: version}
-		if version < first {
-			m.Stays = staysDeleted
-		} else if version != to.Version {
-			if m.Stays, m.State = s.stays(s.records.of(at), p); m.Stays == "" {
-				c.Instances = append(c.Instances, &statev1.MigratedInstance{Id: m.ID, Version: version})
-			}
+	var stopped bool
+	last, more := s.find(search{namespace: to.Namespace, spec: to.Name, after: rank{id: after}, limit: maxPlanned}, func(hits []hit) {
+		p, refused := s.specForMigration(to)
+		if refused != nil {
+			err = refused
+			return
 		}
-		plan = append(plan, m)
-		return len(plan) < maxPlanned && len(c.Instances) < maxMoves
+		for _, h := range hits {
+			if stopped = len(c.Instances) == maxMoves; stopped {
+				return
+			}
+			m := Move{ID: h.id, From: h.summary.spec.Version}
+			if m.From < first {
+				m.Stays = staysDeleted
+			} else if m.From != to.Version {
+				rec := s.records.recordOf(h.cached)
+				if rec == nil {
+					return
+				}
+				if m.Stays, m.State = s.stays(rec, p); m.Stays == "" {
+					c.Instances = append(c.Instances, &statev1.MigratedInstance{Id: m.ID, Version: m.From})
+				}
+			}
+			plan = append(plan, m)
+		}
 	})
+	if err = cmp.Or(s.Err(), err); err != nil {
+		return nil, nil, "", err
+	}
 	if len(c.Instances) > 0 {
 		cmd = &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: c}}
 	}
+	if stopped {
+		next = plan[len(plan)-1].ID
+	} else if more {
+		next = last.id
+	}
 	return plan, cmd, next, nil
-}
-
-// instancesOf visits the instances of all versions of a specification after an identifier, until visit returns false. It returns
-// where to continue, "" at the end. Unlike scan, it unpacks no record.
-func (s *Shard) instancesOf(of SpecKey, after string, visit func(at *slot, version uint64) bool) (next string) {
-	passed, wanted := 0, true
-	s.records.ascend(Key{of.Namespace, after + "\x00"}, func(at *slot) bool {
-		if at.key.Namespace != of.Namespace {
-			return false
-		}
-		in := s.records.summary(at)
-		matches := in.live && in.spec.Name == of.Name
-		if passed == maxPassed || matches && !wanted {
-			next = after
-			return false
-		}
-		if passed, after = passed+1, at.key.ID; matches {
-			wanted = visit(at, in.spec.Version)
-		}
-		return true
-	})
-	return next
 }
 
 func (s *Shard) specForMigration(to SpecKey) (*specState, *Error) {
@@ -174,7 +168,6 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change) (unche
 	s.applyFire(&statev1.FireTimeout{Step: rec.live.ref(rec.key).Proto()})
 	rec = s.record(rec.key)
 	from, old := s.spec(rec.spec), rec.live
-	s.unschedule(rec.key, old)
 	next := rec.copy()
 	in := next.live
 	if worst := from.conformanceOf(old); worst != conformance.OK {
@@ -200,7 +193,6 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change) (unche
 	if _, over := s.pastDeadline(timeoutDeadline, in); over || old.timedOut == in.seq && s.sameIdle(from, to, in) {
 		in.timedOut = in.seq
 	}
-	s.schedule(next.key, in)
 	s.put(next)
 	return m.Unchecked, m.Overdue || in.timedOut > old.timedOut
 }

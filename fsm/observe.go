@@ -193,7 +193,7 @@ func (s *Shard) observe(key Key, rec *record, c *statev1.Step, req request) Resu
 	if len(steps) == 0 {
 		return s.storeNoStep(key, rec, c, req, effectUnchanged)
 	}
-	return s.storeSteps(s.records.own(rec), p, steps, req)
+	return s.storeSteps(rec, p, steps, req)
 }
 
 // planned is a step that an observation stores.
@@ -320,9 +320,6 @@ func (s *Shard) storeNoStep(key Key, rec *record, c *statev1.Step, req request, 
 			}
 		})
 	}
-	if did == effectForgotten {
-		s.records.shed(key)
-	}
 	if did == effectUnchanged {
 		s.prolongQuiet(s.record(key), Result{Value: res}, req.quietUntil)
 	}
@@ -331,18 +328,11 @@ func (s *Shard) storeNoStep(key Key, rec *record, c *statev1.Step, req request, 
 
 // change lets edit change the record of an identifier, or a new tombstone if rec is nil. A tombstone is kept from now on.
 func (s *Shard) change(key Key, rec *record, edit func(*record)) {
-	switch {
-	case rec == nil:
+	if rec == nil {
 		rec = &record{key: key}
-	case rec.live == nil:
-		s.expiring.Delete(rec.expiry())
-		fallthrough
-	default:
-		rec = s.records.own(rec)
 	}
 	if edit(rec); rec.live == nil {
 		rec.deletedAt = s.now
-		s.expiring.Set(rec.expiry())
 	}
 	s.put(rec)
 }

@@ -2,56 +2,24 @@ package fsm
 
 import (
 	"encoding/binary"
+	"fmt"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/requests"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Most identifiers are idle: nothing has happened to them for a long time. A shard keeps their records as packed
-// strings, which take a quarter of the memory and have no pointers for the garbage collector to follow. The packed
-// form exists only in memory, and a release may change it: snapshots have their own format.
+// A packed record is how the store has an identifier, and how the cache has an idle one: a string without pointers, a quarter of
+// the size of the open record. It spells all its names, so that it can be read without anything else, and the store compresses
+// them. The format is part of storeFormat. Snapshots have their own.
 
-// maxPacked bounds the steps, and the requests, of a record that can be packed, so that it takes little time to unpack
-// one for its next step.
-const maxPacked = 32
-
-// packer packs records, and unpacks them. Only the goroutine that calls Apply may pack. A copy of a packer can unpack
-// what was packed before the copy, also while the original packs more.
+// packer packs records, and unpacks them. The zero value is ready, for one goroutine.
 type packer struct {
-	specs       numbering[SpecKey]
-	transitions numbering[model.Transition]
-	streams     numbering[stream]
-	judgements  dictionary[typesv1.Judgement, *typesv1.Judgement]
-	violations  dictionary[statev1.RunViolationRecord, *statev1.RunViolationRecord]
-	buf         []byte
-}
-
-// maxNumbered bounds the values of a numbering, since a numbering never forgets a value.
-const maxNumbered = 1 << 14
-
-// numbering gives values small numbers.
-type numbering[T comparable] struct {
-	values  []*T
-	numbers map[T]int
-}
-
-// number returns the number of a value. ok is false if the value is new, and room values have numbers already.
-func (n *numbering[T]) number(v *T, room int) (number uint64, ok bool) {
-	i, ok := n.numbers[*v]
-	if !ok && len(n.values) < room {
-		if n.numbers == nil {
-			n.numbers = map[T]int{}
-		}
-		i, ok = len(n.values), true
-		value := *v
-		n.numbers[value], n.values = i, append(n.values, &value)
-	}
-	return uint64(i), ok
+	names *sharedNames
+	buf   []byte
 }
 
 // Flags of a packed record.
@@ -64,13 +32,15 @@ const (
 	// packedRare is set for a record with lost steps or earlier versions.
 	packedRare
 	packedRules
-	packedOverdue
+	// packedAhead is set if the window has forgotten requests of fast clocks.
+	packedAhead
 	// packedObserved is set for a record with positions or an adopted instance.
 	packedObserved
 )
 
 // Flags of a packed request, beside its kind.
 const (
+	// packedKind is the mask of the kind. If all its bits are set, a byte with the kind follows.
 	packedKind = 1<<3 - 1
 	// packedUUID is set when the id is a UUID in the usual form.
 	packedUUID = 1 << 3
@@ -82,23 +52,15 @@ const (
 	packedAfterForbidden = 1 << 7
 )
 
-// pack returns the packed form of a record without its key. ok is false for a record that must stay as it is: a long
-// one, for example.
-func (p *packer) pack(r *record) (packed string, ok bool) {
+// pack returns the packed form of a record without its key.
+func (p *packer) pack(r *record) string {
 	in := r.live
-	if r.window.Len() > maxPacked || in != nil && in.history.len() > maxPacked {
-		return "", false
-	}
-	spec, ok := p.specs.number(&r.spec, maxNumbered)
-	if !ok {
-		return "", false
-	}
-	flags, first := byte(flagIf(len(r.lost)+len(r.earlier) > 0, packedRare)), &requests.Request{}
+	flags, first := byte(flagIf(len(r.lost)+len(r.earlier) > 0, packedRare)|flagIf(len(r.window.Ahead()) > 0, packedAhead)), &requests.Request{}
 	if r.window.Len() > 0 {
 		first = r.window.At(0)
 	}
 	if in != nil {
-		flags |= packedLive | byte(flagIf(in.trail != nil, packedTrail)|flagIf(in.rules != nil, packedRules)|flagIf(in.overdue(), packedOverdue))
+		flags |= packedLive | byte(flagIf(in.trail != nil, packedTrail)|flagIf(in.rules != nil, packedRules))
 		if in.offModel {
 			flags |= packedOffModel
 		}
@@ -108,26 +70,24 @@ func (p *packer) pack(r *record) (packed string, ok bool) {
 	}
 	flags |= byte(flagIf(r.positions != nil || in != nil && in.adopted, packedObserved))
 	b := append(p.buf[:0], flags)
-	b = binary.AppendUvarint(b, spec)
+	b = packSpec(b, r.spec)
 	b = binary.AppendUvarint(b, r.incarnation)
 	b = binary.AppendVarint(b, r.deletedAt)
 	if in != nil {
-		b = p.packInstance(b, in, flags)
+		b = packInstance(b, in, flags)
 	}
-	if b, ok = packWindow(b, r); !ok {
-		return "", false
-	}
+	b = packWindow(b, r)
 	if flags&packedObserved != 0 {
-		b = p.packObserved(b, r, r.lastChange())
+		b = packObserved(b, r, r.lastChange())
 	}
 	if flags&packedRare != 0 {
 		b, _ = proto.MarshalOptions{}.MarshalAppend(b, &statev1.InstanceRecord{Lost: r.lost, Earlier: r.earlier}) // never fails
 	}
 	p.buf = b
-	return string(b), true
+	return string(b)
 }
 
-func (p *packer) packInstance(b []byte, in *instance, flags byte) []byte {
+func packInstance(b []byte, in *instance, flags byte) []byte {
 	b = binary.AppendVarint(b, in.createdAt)
 	b = binary.AppendVarint(b, in.updatedAt()-in.createdAt)
 	b = packText(b, in.state)
@@ -145,10 +105,10 @@ func (p *packer) packInstance(b []byte, in *instance, flags byte) []byte {
 	before := &step{time: in.createdAt}
 	for i := range in.history.len() {
 		st := in.history.steps.At(i)
-		b, before = p.packStep(b, &in.history, st, before), st
+		b, before = packStep(b, &in.history, st, before), st
 	}
 	if in.trail != nil {
-		b = p.packTrail(b, in.trail)
+		b = packTrail(b, in.trail)
 	}
 	if in.rules != nil {
 		b = packMessage(b, in.rules)
@@ -156,27 +116,30 @@ func (p *packer) packInstance(b []byte, in *instance, flags byte) []byte {
 	return packText(b, in.worst)
 }
 
-func packWindow(b []byte, r *record) ([]byte, bool) {
-	if len(r.window.Ahead()) > 0 {
-		return nil, false // rare, since a window with so few requests has hardly forgotten any
+func packWindow(b []byte, r *record) []byte {
+	if ahead := r.window.Ahead(); len(ahead) > 0 {
+		b = binary.AppendUvarint(b, uint64(len(ahead)))
+		for _, a := range ahead {
+			b = binary.BigEndian.AppendUint64(binary.AppendVarint(b, a.Time), a.Hash)
+		}
 	}
 	b = binary.AppendVarint(b, r.window.EvictedThrough)
 	b = binary.AppendUvarint(b, uint64(r.window.Len()))
 	before := requests.Request{Index: r.incarnation}
 	for i := range r.window.Len() {
 		e := r.window.At(i)
-		if e.Kind > packedKind {
-			return nil, false
-		}
 		var id [16]byte
-		flags := byte(e.Kind) | byte(flagIf(e.Broken, packedBroken)|flagIf(e.Effect != 0, packedEffect)|flagIf(e.AfterForbidden, packedAfterForbidden))
+		flags := byte(min(e.Kind, packedKind)) | byte(flagIf(e.Broken, packedBroken)|flagIf(e.Effect != 0, packedEffect)|flagIf(e.AfterForbidden, packedAfterForbidden))
 		if requests.ParseUUID(&id, e.ID) {
 			flags |= packedUUID
 		}
 		if known, ok := r.live.request(e.Kind, e.Seq); ok && known.SameStep(e) {
 			flags |= packedStep
 		}
-		if b = append(b, flags); e.Effect != 0 {
+		if b = append(b, flags); e.Kind >= packedKind {
+			b = append(b, byte(e.Kind))
+		}
+		if e.Effect != 0 {
 			b = append(b, e.Effect)
 		}
 		if flags&packedUUID != 0 {
@@ -195,7 +158,7 @@ func packWindow(b []byte, r *record) ([]byte, bool) {
 		}
 		before = *e
 	}
-	return b, true
+	return b
 }
 
 // request returns what the history knows about the request that stored a step: all but the id, the hash and the index.
@@ -215,18 +178,31 @@ func packText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
+func packSpec(b []byte, key SpecKey) []byte {
+	return binary.AppendUvarint(packText(packText(b, key.Namespace), key.Name), key.Version)
+}
+
+// catchMalformed turns the panic of an unpacker into an error. The checksums of the store find damage, so this is for what a
+// fault of Spex has written.
+func catchMalformed(err *error, what string) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("%s is malformed: %v", what, p)
+	}
+}
+
 // unpack returns the record with a key. The caller owns the record.
-func (p *packer) unpack(key Key, packed string) *record {
+func (p *packer) unpack(key Key, packed string) (_ *record, err error) {
+	defer catchMalformed(&err, "the record of an instance")
 	u := unpacker{data: packed}
 	flags := u.take(1)[0]
 	if flags&packedLive == 0 {
-		r := &record{key: key, spec: *p.specs.values[u.uvarint()], incarnation: u.uvarint(), deletedAt: u.varint()}
-		u.window(r)
-		p.unpackRest(&u, r, flags)
-		return r
+		r := &record{key: key, spec: p.names.spec(u.spec()), incarnation: u.uvarint(), deletedAt: u.varint()}
+		u.window(r, flags)
+		unpackRest(&u, r, flags)
+		return r, nil
 	}
 	r, in := newInstance()
-	r.key, r.spec, r.incarnation, r.deletedAt = key, *p.specs.values[u.uvarint()], u.uvarint(), u.varint()
+	r.key, r.spec, r.incarnation, r.deletedAt = key, p.names.spec(u.spec()), u.uvarint(), u.varint()
 	in.spec, in.incarnation, in.offModel = r.spec, r.incarnation, flags&packedOffModel != 0
 	in.createdAt = u.varint()
 	u.varint() // the time of the last step
@@ -234,11 +210,11 @@ func (p *packer) unpack(key Key, packed string) *record {
 	if flags&packedInit == 0 {
 		in.initRequest, in.initHash = u.text(), u.fixed()
 	}
-	for range u.uvarint() {
+	for range u.count() {
 		in.meta = append(in.meta, &statev1.MetaEntry{Key: u.text(), Value: u.text()})
 	}
 	in.history.first = u.uvarint()
-	n := int(u.uvarint())
+	n := u.count()
 	in.history.steps.Grow(n + 1)
 	st := step{time: in.createdAt}
 	for range n {
@@ -246,7 +222,7 @@ func (p *packer) unpack(key Key, packed string) *record {
 		in.history.steps.Append(st)
 	}
 	if flags&packedTrail != 0 {
-		in.trail = p.unpackTrail(&u)
+		in.trail = unpackTrail(&u)
 	}
 	if flags&packedRules != 0 {
 		in.rules = unpackMessage(&u, &statev1.RuleState{})
@@ -256,40 +232,27 @@ func (p *packer) unpack(key Key, packed string) *record {
 	if n > 0 && in.history.at(in.seq).t.To == in.state {
 		in.state = in.history.at(in.seq).t.To // which does not keep the packed string in memory
 	}
-	u.window(r)
-	p.unpackRest(&u, r, flags)
+	u.window(r, flags)
+	unpackRest(&u, r, flags)
 	if flags&packedInit != 0 && r.window.Len() > 0 {
 		first := r.window.At(0)
 		in.initRequest, in.initHash = first.ID, first.Hash
 	}
-	return r
+	return r, nil
 }
 
-// summary has what a search for instances looks at.
-type summary struct {
-	live, offModel       bool
-	overdue              bool
-	spec                 SpecKey
-	state                string
-	createdAt, updatedAt int64
+// peekInstance returns what a search looks at in a packed record that has an instance.
+func peekInstance(packed string) (state string, createdAt, updatedAt int64) {
+	u := unpacker{data: packed[1:]}
+	u.spec()
+	u.uvarint()
+	u.varint()
+	createdAt = u.varint()
+	updatedAt = createdAt + u.varint()
+	return u.text(), createdAt, updatedAt
 }
 
-// summarize returns the summary of a packed record.
-func (p *packer) summarize(packed string) (s summary) {
-	u := unpacker{data: packed}
-	flags := u.take(1)[0]
-	s.live, s.offModel, s.overdue = flags&packedLive != 0, flags&packedOffModel != 0, flags&packedOverdue != 0
-	s.spec = *p.specs.values[u.uvarint()]
-	if s.live {
-		u.uvarint()
-		u.varint()
-		s.createdAt = u.varint()
-		s.updatedAt, s.state = s.createdAt+u.varint(), u.text()
-	}
-	return s
-}
-
-// unpacker reads a packed record. Its strings are parts of the packed one.
+// unpacker reads a packed record. Its strings are parts of the packed one. It panics if the record ends too early.
 type unpacker struct{ data string }
 
 func (u *unpacker) take(n int) string {
@@ -323,10 +286,25 @@ func (u *unpacker) fixed() (v uint64) {
 
 func (u *unpacker) text() string { return u.take(int(u.uvarint())) }
 
+func (u *unpacker) spec() SpecKey { return SpecKey{u.text(), u.text(), u.uvarint()} }
+
+// count reads the length of a list, whose elements take at least a byte each.
+func (u *unpacker) count() int {
+	n := u.uvarint()
+	return len(u.data[:n])
+}
+
 // window reads the window of a record whose history is complete.
-func (u *unpacker) window(r *record) {
+func (u *unpacker) window(r *record, flags byte) {
+	if flags&packedAhead != 0 {
+		ahead := make([]requests.Ahead, u.count())
+		for i := range ahead {
+			ahead[i] = requests.Ahead{Time: u.varint(), Hash: u.fixed()}
+		}
+		r.window.SetAhead(ahead)
+	}
 	r.window.EvictedThrough = u.varint()
-	n := int(u.uvarint())
+	n := u.count()
 	if n == 0 {
 		return
 	}
@@ -338,6 +316,9 @@ func (u *unpacker) window(r *record) {
 	for range n {
 		flags := u.take(1)[0]
 		kind := requests.Kind(flags & packedKind)
+		if kind == packedKind {
+			kind = requests.Kind(u.take(1)[0])
+		}
 		var did effect
 		if flags&packedEffect != 0 {
 			did = u.take(1)[0]
@@ -365,9 +346,9 @@ func (u *unpacker) window(r *record) {
 }
 
 // unpackRest reads the positions, the lost steps and the earlier versions, which end a record.
-func (p *packer) unpackRest(u *unpacker, r *record, flags byte) {
+func unpackRest(u *unpacker, r *record, flags byte) {
 	if flags&packedObserved != 0 {
-		p.unpackObserved(u, r, r.lastChange())
+		unpackObserved(u, r, r.lastChange())
 	}
 	if flags&packedRare != 0 {
 		rest := &statev1.InstanceRecord{}

@@ -15,6 +15,7 @@ import (
 // TestPacked: a record that was packed and unpacked has the same records in a snapshot, whatever its values are.
 func TestPacked(t *testing.T) {
 	names := rapid.SampledFrom([]string{"", "new", "paid", "a name with ä", requestID(base, 1), "0190A6B2-0000-7000-8000-000000000001", "0190a6b2-0000-7000-8000-00000000000g"})
+	const most = 70 // more than a chunk
 	number, time := rapid.Uint64(), rapid.Int64()
 	verdict := rapid.Map(rapid.Int32(), func(n int32) typesv1.Verdict { return typesv1.Verdict(n) })
 	rapid.Check(t, func(rt *rapid.T) {
@@ -28,13 +29,13 @@ func TestPacked(t *testing.T) {
 			for range rapid.IntRange(0, 2).Draw(rt, "meta") {
 				r.live.meta = append(r.live.meta, &statev1.MetaEntry{Key: names.Draw(rt, "key"), Value: names.Draw(rt, "value")})
 			}
-			for range rapid.IntRange(0, maxPacked).Draw(rt, "steps") {
+			for range rapid.IntRange(0, most).Draw(rt, "steps") {
 				r.live.history.append(step{
 					t:    &model.Transition{From: names.Draw(rt, "from"), Action: names.Draw(rt, "action"), To: names.Draw(rt, "to")},
 					time: time.Draw(rt, "time"), given: given{eventTime: time.Draw(rt, "event")}, verdict: verdict.Draw(rt, "verdict"),
 					timedOut: rapid.Bool().Draw(rt, "timed out"), origin: drawOrigin(rt, &r.live.history),
 					judgement: rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
-				}, maxPacked)
+				}, most)
 			}
 			r.live.worst = names.Draw(rt, "worst")
 			if rapid.Bool().Draw(rt, "followed") {
@@ -46,8 +47,8 @@ func TestPacked(t *testing.T) {
 			r.live.seq = r.live.history.first + uint64(r.live.history.len()) - 1
 		}
 		r.window.EvictedThrough = time.Draw(rt, "evicted")
-		for range rapid.IntRange(0, maxPacked).Draw(rt, "requests") {
-			e := requests.Request{Kind: requests.Kind(rapid.IntRange(0, packedKind).Draw(rt, "kind")), Seq: number.Draw(rt, "seq")}
+		for range rapid.IntRange(0, most).Draw(rt, "requests") {
+			e := requests.Request{Kind: requests.Kind(rapid.IntRange(0, packedKind+1).Draw(rt, "kind")), Seq: number.Draw(rt, "seq")}
 			if r.live != nil && rapid.Bool().Draw(rt, "of a step") {
 				e, _ = r.live.request(requests.Step+requests.Kind(rapid.IntRange(-1, 0).Draw(rt, "kind")), r.live.seq)
 			} else {
@@ -59,20 +60,25 @@ func TestPacked(t *testing.T) {
 		for range rapid.IntRange(0, 2).Draw(rt, "lost") {
 			r.lost = append(r.lost, &statev1.LostStepRecord{RequestId: names.Draw(rt, "id")})
 		}
-		var p packer
-		if rapid.Bool().Draw(rt, "all numbers are taken") {
-			p.transitions.values, p.judgements.values = make([]*model.Transition, maxNumbered), make([]*typesv1.Judgement, maxSharedMessages)
+		if rapid.Bool().Draw(rt, "fast clocks") {
+			r.window.SetAhead([]requests.Ahead{{Time: time.Draw(rt, "ahead"), Hash: number.Draw(rt, "hash")}})
 		}
-		packed, ok := p.pack(r)
-		if !ok {
-			rt.Fatal("the record cannot be packed")
+		p := packer{names: rapid.SampledFrom([]*sharedNames{nil, {}}).Draw(rt, "names")}
+		packed := p.pack(r)
+		again, err := p.unpack(r.key, packed)
+		if err != nil {
+			rt.Fatal(err)
 		}
-		if got, want := recordBytes(t, p.unpack(r.key, packed)), recordBytes(t, r); !bytes.Equal(got, want) {
+		if got, want := recordBytes(t, again), recordBytes(t, r); !bytes.Equal(got, want) {
 			rt.Fatalf("got  %x\nwant %x", got, want)
 		}
-		rs := &records{packer: p}
-		if got, want := p.summarize(packed), rs.summary(&slot{open: r}); got != want {
-			rt.Fatalf("the summary is %+v, want %+v", got, want)
+		if in := r.live; in != nil {
+			if state, created, updated := peekInstance(packed); state != in.state || created != in.createdAt || updated != in.updatedAt() {
+				rt.Fatalf("a search sees %q, %d, %d of %+v", state, created, updated, in)
+			}
+		}
+		if _, err := p.unpack(r.key, packed[:rapid.IntRange(0, 10).Draw(rt, "cut")]); err == nil {
+			rt.Fatal("the beginning of a record was taken for a record")
 		}
 	})
 }
@@ -107,16 +113,7 @@ func TestIdleRecordsArePacked(t *testing.T) {
 	for n := range 2 * maxOpen {
 		l.do(initCommand(Key{"default", numbered("k", n)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: numbered("r", n)}))
 	}
-	open := func() (n int) {
-		s.records.ascend(Key{}, func(at *slot) bool {
-			if at.open != nil {
-				n++
-			}
-			return true
-		})
-		return n
-	}
-	if n := open(); n > maxOpen+1 {
+	if n := openRecords(s); n > maxOpen {
 		t.Errorf("%d records are open", n)
 	}
 	first := Key{"default", "k0"}
@@ -127,21 +124,11 @@ func TestIdleRecordsArePacked(t *testing.T) {
 	l.refused(typesv1.Reason_REASON_REQUEST_ID_REUSED, stepCommand(first, "pay", "paid", &statev1.Step{RequestId: "r0"}))
 }
 
-// TestSnapshotsDoNotPinRecords: each snapshot makes the shard copy the records that change. The shard must not keep the
-// old ones.
-func TestSnapshotsDoNotPinRecords(t *testing.T) {
-	l, s := newOrders(t, learning)
-	keys := []Key{key1, key2}
-	for _, key := range keys {
-		l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
-	}
-	for range 5 {
-		s.Snapshot().Release()
-		for _, key := range keys {
-			l.do(stepCommand(key, "pay", "paid", &statev1.Step{}))
-		}
-		if len(s.records.recent) != len(keys) {
-			t.Fatalf("%d records wait to be packed, but the shard has only %d", len(s.records.recent), len(keys))
+func openRecords(s *Shard) (n int) {
+	for _, c := range s.records.cache {
+		if c.open != nil {
+			n++
 		}
 	}
+	return n
 }

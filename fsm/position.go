@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -161,32 +162,23 @@ func restorePositions(list []*statev1.PositionRecord) (ps *positions) {
 }
 
 // packObserved packs the positions of a record, and whether its instance was adopted. Times count from since.
-func (p *packer) packObserved(b []byte, r *record, since int64) []byte {
+func packObserved(b []byte, r *record, since int64) []byte {
 	b = binary.AppendUvarint(b, uint64(len(r.positions.all()))<<1|flagIf(r.live != nil && r.live.adopted, 1))
 	for _, at := range r.positions.all() {
-		if n, ok := p.streams.number(&at.stream, maxNumbered); ok {
-			b = binary.AppendUvarint(b, (n+1)<<1|flagIf(at.global, 1))
-		} else {
-			b = packText(packText(append(b, byte(flagIf(at.global, 1))), at.source), at.spec)
-		}
+		b = packText(packText(append(b, byte(flagIf(at.global, 1))), at.source), at.spec)
 		b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, at.major), at.minor), at.time-since)
 	}
 	return b
 }
 
-func (p *packer) unpackObserved(u *unpacker, r *record, since int64) {
+func unpackObserved(u *unpacker, r *record, since int64) {
 	count := u.uvarint()
 	if count&1 != 0 {
 		r.live.adopted = true
 	}
 	for range count >> 1 {
-		n := u.uvarint()
-		at := position{global: n&1 != 0}
-		if n >>= 1; n > 0 {
-			at.stream = *p.streams.values[n-1]
-		} else {
-			at.stream = stream{u.text(), u.text()}
-		}
+		// The names are copies, since the mark of a source may keep them for good.
+		at := position{global: u.uvarint() != 0, stream: stream{strings.Clone(u.text()), strings.Clone(u.text())}}
 		at.major, at.minor, at.time = u.uvarint(), u.uvarint(), since+u.varint()
 		r.positions = positionsOf(r.positions.all(), at)
 	}

@@ -1,77 +1,164 @@
 package fsm
 
-import "github.com/tidwall/btree"
+import (
+	"slices"
 
-// maxOpen is how many records a shard keeps open beside those that cannot be packed. The records that changed last
-// stay open, so that a busy instance is not packed and unpacked for each of its steps.
-const maxOpen = 1024
+	"github.com/spexio/spex/internal/kv"
+)
 
-// slot is the place of an identifier in the tree of a shard. The record is either open, or packed if open is nil.
-type slot struct {
-	key    Key
-	open   *record
+// The records of a shard are in a kv.Store, behind the write-back cache of this file. A record that has changed stays in the
+// cache until a checkpoint has written it (records_write.go), and every reader prefers it to what the store and its indexes
+// say. So the cache decides no result, and a step changes no index.
+
+const (
+	// maxOpen is how many records a shard keeps open between two log entries. The records that were used last stay open, so
+	// that a busy instance is not packed and unpacked for each of its steps.
+	maxOpen = 1024
+	// cachedBytes is about the memory of a cached identifier besides its record.
+	cachedBytes = 360
+)
+
+// cached is what the cache knows of an identifier. If open is nil and packed is empty, it knows that there is no record.
+type cached struct {
+	// soonest is no later than the deadlines of the instance. Like summary, it is set while changed is.
+	soonest int64
+	summary summary
+	key     Key
+	open    *record
+	// packed is empty while the open record is newer.
 	packed string
-	// epoch is the value of records.epoch when the slot was made. A snapshot shares the slots of earlier epochs, with
-	// their open records: nobody may change these.
-	epoch uint64
+	// stored is where the store has the record.
+	stored filing
+	// size and openSize are the parts of records.size, and of records.openSize.
+	size, openSize int
+	// changed is set while the store lacks something. changedAgain is set if the checkpoint under way lacks it too.
+	changed, changedAgain bool
+	// ended is set if an instance has ended since the store got the record.
+	ended bool
+	// touched, opened and queued are set while the lists of these names have the identifier.
+	touched, opened, queued bool
+	// idle is set when the record may be packed, unless it is used before.
+	idle bool
 }
 
-// opened leads to the slot of an open record, also after a snapshot has made the shard copy the record. So the list of
-// open records does not keep old copies in memory.
-type opened struct{ slot *slot }
+func (c *cached) exists() bool { return c.open != nil || c.packed != "" }
 
-// records has the record of every identifier, in the order of the keys.
+// records has the record of every identifier. The lock of the shard guards it.
 type records struct {
-	tree *btree.BTreeG[*slot]
-	// open has slots of the tree whose records are in recent, to spare busy instances the search.
-	open map[Key]*slot
+	contents
+	store kv.Store
+	// fail is told of every read that has failed.
+	fail  func(error)
+	cache map[Key]*cached
 	packer
-	// recent has the open records that may be packed, in the order in which they were opened.
-	recent []*opened
-	// limit is maxOpen, except in tests.
-	limit int
-	// epoch counts the snapshots that were taken.
-	epoch uint64
+	// touched has what the current log entry has changed, and changed all that the store lacks.
+	touched, changed []*cached
+	// opened has the open records, and queued those that may leave the cache, the oldest first.
+	opened, queued []*cached
+	// limit bounds size plus openSize, as far as changed records allow. size is the memory of all records if they were packed,
+	// changedSize the part of the changed ones, and openSize what the open ones take in addition.
+	limit, size, changedSize, openSize int
+	count                              int
+	// maxClasses is the constant of that name, except in tests.
+	maxClasses int
+	// expiring has the tombstones whose requests have times, and the others.
+	expiring [2]expiryQueue
+	// writes counts the checkpoints that have ended.
+	writes uint64
 }
 
-func newRecords() records {
-	return records{tree: newTree(func(a, b *slot) bool { return a.key.Compare(b.key) < 0 }), open: map[Key]*slot{}, limit: maxOpen}
+func newRecords(store kv.Store, limit int, fail func(error)) *records {
+	rs := &records{store: store, limit: limit, maxClasses: maxClasses, fail: fail, cache: map[Key]*cached{}, contents: contents{slots: allSlots, nextClass: 1}}
+	rs.names = &sharedNames{}
+	rs.forgetExpiring()
+	return rs
 }
 
-func (rs *records) len() int { return rs.tree.Len() }
+func (rs *records) len() int { return rs.count }
 
-// get returns the record of an identifier, nil if there is none. The caller may change the record only if it calls own
-// first.
-func (rs *records) get(key Key) *record {
-	if s := rs.open[key]; s != nil {
-		return s.open
+// readFailure is the panic that ends Apply when a record cannot be read.
+type readFailure struct{ err error }
+
+// must ends Apply after a failed read: no command may take the record for absent.
+func (rs *records) must(err error) {
+	if err != nil {
+		rs.fail(err)
+		panic(readFailure{err})
 	}
-	if s, ok := rs.tree.Get(&slot{key: key}); ok {
-		return rs.of(s)
-	}
-	return nil
 }
 
-func (rs *records) of(s *slot) *record {
-	if s.open != nil {
-		return s.open
+// get returns the record of an identifier, nil if there is none. It is for Apply alone. A caller that changes the record must
+// pass it to put, and must not change its specification.
+func (rs *records) get(key Key) *record { return rs.use(key).open }
+
+// use returns the cached identifier, with its record open.
+func (rs *records) use(key Key) *cached {
+	c := rs.cache[key]
+	if c == nil {
+		rs.fetch([]Key{key})
+		c = rs.cache[key]
 	}
-	r := rs.unpack(s.key, s.packed)
-	r.slot = s
+	if c.idle = false; c.open == nil && c.packed != "" {
+		rs.reopen(c)
+	}
+	return c
+}
+
+func (rs *records) reopen(c *cached) {
+	r, err := rs.unpack(c.key, c.packed)
+	rs.must(err)
+	rs.setOpen(c, r)
+	rs.weigh(c)
+}
+
+func (rs *records) setOpen(c *cached, r *record) {
+	if c.open, r.cached = r, c; !c.opened {
+		c.opened, rs.opened = true, append(rs.opened, c)
+	}
+}
+
+// fetch reads identifiers that the cache lacks, all at once. It reorders keys.
+func (rs *records) fetch(keys []Key) {
+	slices.SortFunc(keys, Key.Compare)
+	keys = slices.Compact(keys)
+	values, err := rs.read(rs.store, keys)
+	rs.must(err)
+	for i, key := range keys {
+		c := &cached{key: key, packed: values[i].packed}
+		if rs.cache[key] = c; c.exists() {
+			rs.reopen(c)
+			c.stored = c.open.filing(values[i].class)
+			continue
+		}
+		rs.weigh(c)
+		rs.enqueue(c)
+	}
+}
+
+// peek is get for readers: it leaves the cache as it is. After a failed read it returns nil, and Shard.Err is set.
+func (rs *records) peek(key Key) *record {
+	c := rs.cache[key]
+	if c == nil {
+		values, err := rs.read(rs.store, []Key{key})
+		if err != nil {
+			rs.fail(err)
+			return nil
+		}
+		c = &cached{key: key, packed: values[0].packed}
+	}
+	return rs.recordOf(c)
+}
+
+// recordOf is peek for an identifier that the caller has found.
+func (rs *records) recordOf(c *cached) *record {
+	if c.open != nil || c.packed == "" {
+		return c.open
+	}
+	r, err := new(packer).unpack(c.key, c.packed)
+	if err != nil {
+		rs.fail(err)
+	}
 	return r
-}
-
-// own returns a record that the caller may change, together with its instance, and must pass to put then. The
-// parameter is a record that get returned. The caller must not change the specification.
-func (rs *records) own(r *record) *record {
-	switch {
-	case r.slot.open != r, r.slot.epoch == rs.epoch: // unpacked for this caller, or not shared with a snapshot
-		return r
-	case r.live == nil:
-		next := *r
-		return &next
-	}
-	return r.copy()
 }
 
 // copy returns a copy of a record with an instance.
@@ -84,121 +171,169 @@ func (r *record) copy() *record {
 
 // put stores a record. It returns the specification of the record that it replaces.
 func (rs *records) put(r *record) (replaced SpecKey, ok bool) {
-	r.idle = false
-	if r.slot == nil { // a new instance or tombstone
-		r.slot, _ = rs.tree.Get(&slot{key: r.key})
+	c := r.cached
+	if c == nil { // a new instance or tombstone
+		c = rs.use(r.key)
 	}
-	old := r.slot
-	switch {
-	case old == nil:
-	case old.open == r: // the record has changed in place
-		return r.spec, true
-	default:
-		replaced, ok = rs.summary(old).spec, true
-		if old.open != nil {
-			r.opened = old.open.opened
-		}
-	}
-	if old != nil && old.epoch == rs.epoch {
-		old.open, old.packed = r, ""
+	if ok = c.open != nil; ok {
+		replaced = c.open.spec
 	} else {
-		r.slot = &slot{key: r.key, open: r, epoch: rs.epoch}
-		rs.tree.Set(r.slot)
+		rs.count++
 	}
-	if r.opened == nil {
-		r.opened = &opened{}
-		rs.recent = append(rs.recent, r.opened)
-	}
-	r.opened.slot, rs.open[r.key] = r.slot, r.slot
+	rs.setOpen(c, r)
+	rs.touch(c)
 	return replaced, ok
 }
 
-// shed replaces a stored tombstone by a copy that keeps nothing of its instance in memory. The two may share an allocation, and
-// the texts of the tombstone may be parts of the packed form of both.
-func (rs *records) shed(key Key) {
-	r := rs.get(key)
-	next := new(*r)
-	if packed, ok := rs.pack(r); ok {
-		next = rs.unpack(r.key, packed)
-		next.slot = r.slot
-	}
-	rs.put(next)
-}
-
-// load stores a record whose key is higher than all others. It packs the record if possible.
-func (rs *records) load(r *record) (replaced SpecKey, ok bool) {
-	s := &slot{key: r.key, epoch: rs.epoch}
-	if s.packed, ok = rs.pack(r); !ok {
-		s.open, r.slot = r, s
-	}
-	old, ok := rs.tree.Load(s)
-	if !ok {
-		return SpecKey{}, false
-	}
-	return rs.summary(old).spec, true
+// load is put for an identifier that is known to have no record. It keeps nothing of r's lists.
+func (rs *records) load(r *record, p *specState) {
+	c := &cached{key: r.key, open: r, changedAgain: true}
+	rs.cache[r.key] = c
+	rs.count++
+	rs.settle(c, p)
+	rs.close(c)
 }
 
 func (rs *records) remove(r *record) bool {
-	delete(rs.open, r.key)
-	_, ok := rs.tree.Delete(r.slot)
-	return ok
+	c := rs.use(r.key)
+	if c.open == nil {
+		return false
+	}
+	c.open = nil
+	rs.count--
+	rs.touch(c)
+	return true
 }
 
-// packIdle packs the records that changed least recently, as long as more than the limit are open. For each entry it
-// looks at a bounded number, but at more than the entry can open.
-func (rs *records) packIdle(commands int) {
-	for range 16 + 4*commands {
-		if len(rs.recent) <= rs.limit {
-			return
+func (rs *records) touch(c *cached) {
+	c.ended = c.ended || c.open == nil || c.open.live == nil
+	if c.packed, c.changedAgain = "", true; !c.touched {
+		c.touched, rs.touched = true, append(rs.touched, c)
+	}
+}
+
+// settleAll ends the changes of a log entry. It returns the earliest deadline of the records that have changed.
+func (rs *records) settleAll(spec func(SpecKey) *specState) (soonest int64) {
+	soonest = noDeadline
+	for _, c := range rs.touched {
+		var p *specState
+		if c.touched = false; c.open != nil {
+			p = spec(c.open.spec)
 		}
-		first := rs.recent[0]
-		rs.recent = rs.recent[1:]
-		s, r := first.slot, first.slot.open
-		if !r.idle {
-			r.idle = true
-			rs.recent = append(rs.recent, first)
+		rs.settle(c, p)
+		soonest = min(soonest, c.soonest)
+	}
+	clear(rs.touched)
+	rs.touched = rs.touched[:0]
+	return soonest
+}
+
+// settle notes what readers must know about a changed record, whose specification is p.
+func (rs *records) settle(c *cached, p *specState) {
+	if !c.changed {
+		c.changed, rs.changed = true, append(rs.changed, c)
+		rs.changedSize += c.size
+	}
+	c.summary, c.soonest = summary{}, noDeadline
+	if r := c.open; r != nil && r.live != nil {
+		c.summary, c.soonest = p.summarize(r)
+	} else if r != nil {
+		c.summary = summary{classKey: classKey{spec: r.spec, traits: isTombstone}, filing: r.filing(0)}
+		rs.expires(c.summary.expiry(c.key))
+		rs.close(c) // the open record may share its memory with the instance that it had
+	}
+	rs.weigh(c)
+}
+
+// weigh brings the sums of memory up to date.
+func (rs *records) weigh(c *cached) {
+	size, openSize := len(c.packed), 0
+	if c.open != nil {
+		size, openSize = c.open.sizes()
+	}
+	size += cachedBytes + len(c.key.ID)
+	if c.changed {
+		rs.changedSize += size - c.size
+	}
+	rs.size, rs.openSize = rs.size+size-c.size, rs.openSize+openSize-c.openSize
+	c.size, c.openSize = size, openSize
+}
+
+// sizes estimates the memory of a record when it is packed, and what it takes in addition while it is open.
+func (r *record) sizes() (packed, open int) {
+	packed, open = 64+30*r.window.Len(), 400+160*r.window.Len()
+	if in := r.live; in != nil {
+		for _, m := range in.meta {
+			packed, open = packed+len(m.GetKey())+len(m.GetValue()), open+96
+		}
+		if n := in.history.len(); n > 0 {
+			// The last step stands for all, so that a step need not look at a long history.
+			last := in.history.at(in.seq)
+			each := len(last.t.Action) + len(last.t.To) + len(last.data) + len(last.judgement.GetExplanation())
+			packed, open = packed+n*(8+each), open+n*96
+		}
+	}
+	return packed, open
+}
+
+// packedForm returns the packed record, which is empty if there is none. The caller must hold the lock for writing.
+func (rs *records) packedForm(c *cached) string {
+	if c.packed == "" && c.open != nil {
+		c.packed = rs.pack(c.open)
+	}
+	return c.packed
+}
+
+func (rs *records) close(c *cached) {
+	rs.packedForm(c)
+	c.open = nil
+	rs.weigh(c)
+	rs.enqueue(c)
+}
+
+func (rs *records) enqueue(c *cached) {
+	if !c.queued && !c.changed && c.open == nil {
+		c.queued, rs.queued = true, append(rs.queued, c)
+	}
+}
+
+// shrink packs the open records that were used least recently, and drops the oldest that the store has, until the limits
+// hold. No log entry may be under way.
+func (rs *records) shrink() {
+	for len(rs.opened) > maxOpen || len(rs.opened) > 0 && rs.openSize > rs.limit/2 {
+		c := shift(&rs.opened)
+		if c.open != nil && !c.idle {
+			c.idle, rs.opened = true, append(rs.opened, c)
 			continue
 		}
-		if s.epoch != rs.epoch {
-			if now, _ := rs.tree.Get(s); now != s {
-				continue // the record was removed
-			}
+		if c.opened = false; c.open != nil {
+			rs.close(c)
 		}
-		delete(rs.open, r.key)
-		packed, ok := rs.pack(r)
-		switch {
-		case !ok:
-			r.opened = nil // the record stays open, at least until it is replaced
-		case s.epoch == rs.epoch:
-			s.open, s.packed = nil, packed
-		default:
-			rs.tree.Set(&slot{key: r.key, packed: packed, epoch: rs.epoch})
+	}
+	for len(rs.queued) > 0 && rs.size+rs.openSize > rs.limit {
+		c := shift(&rs.queued)
+		if c.queued = false; !c.changed && c.open == nil && rs.cache[c.key] == c {
+			delete(rs.cache, c.key)
+			rs.size -= c.size
 		}
 	}
 }
 
-// summary returns what a search for instances looks at.
-func (rs *records) summary(s *slot) summary {
-	switch r := s.open; {
-	case r == nil:
-		return rs.summarize(s.packed)
-	case r.live == nil:
-		return summary{spec: r.spec}
-	default:
-		return summary{live: true, offModel: r.live.offModel, overdue: r.live.overdue(), spec: r.spec, state: r.live.state, createdAt: r.live.createdAt, updatedAt: r.live.updatedAt()}
-	}
+func shift(list *[]*cached) *cached {
+	first := (*list)[0]
+	(*list)[0], *list = nil, (*list)[1:]
+	return first
 }
 
-// ascend calls visit for each identifier from the given key on, until visit returns false.
-func (rs *records) ascend(from Key, visit func(*slot) bool) { rs.tree.Ascend(&slot{key: from}, visit) }
-
-// view returns a copy of the records that later changes do not affect. Another goroutine may read it with each.
-func (rs *records) view() *records {
-	rs.epoch++
-	return &records{tree: rs.tree.Copy(), packer: rs.packer}
+// dropCache empties the cache. Changes that no checkpoint has written are lost.
+func (rs *records) dropCache() {
+	clear(rs.cache)
+	rs.touched, rs.changed, rs.opened, rs.queued = rs.touched[:0], rs.changed[:0], rs.opened[:0], rs.queued[:0]
+	rs.size, rs.changedSize, rs.openSize = 0, 0, 0
 }
 
-// each calls visit for each record in the order of the keys, until visit returns an error.
-func (rs *records) each(visit func(*record) error) error {
-	return each(rs.tree, func(s *slot) error { return visit(rs.of(s)) })
+// overrides reports whether the cache has something newer than the store and its indexes.
+func (rs *records) overrides(key Key) bool {
+	c := rs.cache[key]
+	return c != nil && c.changed
 }

@@ -86,6 +86,9 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 func (s *Shard) clear() {
 	applied, now, term, uploads, log := s.applied, s.now, s.ledTerm, s.stage, s.reports
 	s.reset()
+	old := s.records
+	s.records = newRecords(old.store, old.limit, old.fail)
+	s.records.obsolete = true
 	s.applied, s.now, s.ledTerm, s.stage, s.reports = applied, now, term, uploads, log
 }
 
@@ -128,24 +131,17 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 	if err := b.flush(); err != nil {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 	}
-	// One command has opened all these records. Open, they would take several times the memory.
-	s.records.packIdle(len(content.GetRecords()))
 	return Result{}
 }
 
 // store puts a complete record into a shard that has others already.
 func (b *shardRestore) store(r *record) {
 	if old := b.record(r.key); old != nil && old.live != nil {
-		b.unschedule(r.key, old.live)
 		b.live--
 	}
-	b.put(r)
-	if r.live == nil {
-		b.expiring.Set(r.expiry())
-		return
+	if b.put(r); r.live != nil {
+		b.live++
 	}
-	b.live++
-	b.schedule(r.key, r.live)
 }
 
 // sendAgain hands over to the catalog what it had perhaps not received when the backup was taken. The catalog ignores what

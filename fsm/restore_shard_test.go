@@ -26,7 +26,8 @@ func TestRestoredRecordsArePacked(t *testing.T) {
 	if res := s.applyRecords(&statev1.RestoreRecords{Revision: 1, Payload: payload}); res.Err != nil {
 		t.Fatal(res.Err)
 	}
-	if open := len(s.records.recent); s.records.len() != 2*maxOpen || open > maxOpen {
+	s.end()
+	if open := openRecords(s); s.records.len() != 2*maxOpen || open > maxOpen {
 		t.Errorf("%d of %d records are open", open, s.records.len())
 	}
 }

@@ -63,11 +63,8 @@ func (s *Shard) prolongQuiet(rec *record, first Result, until int64) {
 }
 
 func (s *Shard) expireRulesAt(rec *record, now int64) *record {
-	rec = s.records.own(rec)
 	p := s.spec(rec.spec)
-	s.unschedule(rec.key, rec.live)
 	s.takeResult(p, rec.key, rec.live, p.ruleSet.Expire(rec.live.rules, now))
-	s.schedule(rec.key, rec.live)
 	s.put(rec)
 	return rec
 }

@@ -148,7 +148,7 @@ func (w *sealWorld) told(res Result) {
 
 func (w *sealWorld) install(s *sealShard, view *Catalog) {
 	content, st, _ := view.ModelContent(orderKey, 0)
-	p := inline(s, &statev1.SpecificationContent{Specification: order(), Model: content})
+	p := inline(s.TB, &statev1.SpecificationContent{Specification: order(), Model: content})
 	s.entry(installCommand(orderKey, p, st.Mode, st.ModeRevision))
 }
 
@@ -177,7 +177,7 @@ func (w *sealWorld) follow(s *sealShard, view *Catalog) {
 	}
 	if st.Installed && st.ModelVersion < m.Version {
 		content, _, _ := view.ModelContent(orderKey, st.ModelVersion)
-		s.do(extendCommand(orderKey, inline(s, content)))
+		s.do(extendCommand(orderKey, inline(s.TB, content)))
 	}
 	if st.ModeRevision < m.ModeRevision {
 		s.do(modeCommand(orderKey, m.Mode, m.ModeRevision, m.Version))

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tidwall/btree"
@@ -9,6 +10,7 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/fsm/stage"
 	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/kv"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -19,11 +21,10 @@ import (
 // a verdict, and its reports.
 type Shard struct {
 	machine
+	storage
 
 	// records has every identifier that is in use, or that was in use within the dedupe window.
-	records records
-	// expiring holds the tombstones in the order in which the shard forgets them.
-	expiring *btree.BTreeG[expiry]
+	records *records
 	// specs has the versions of specifications. The shard drops a version only when the catalog retires the
 	// version, and no instance and nothing else on the shard refers to it (see referred).
 	specs map[SpecKey]*specState
@@ -47,9 +48,6 @@ type Shard struct {
 	erasedBegins erasedBegins
 	// marks stand for the positions of identifiers that are gone.
 	marks sourceMarks
-	// deadlines has the groups of instances that have a deadline. It is computed from the records, so snapshots
-	// leave it out.
-	deadlines *btree.BTreeG[deadlineGroup]
 	// soonest is the earliest deadline that the last entry may have added.
 	soonest int64
 	// live counts the records that have an instance.
@@ -58,8 +56,6 @@ type Shard struct {
 	// calls Apply.
 	unread  bool
 	answers answers
-	// clockless is set in a Trial in which only event times let deadlines pass. Such a shard needs no index of them.
-	clockless bool
 	// lastLevel is the feature level of the entry before.
 	lastLevel uint32
 	// migrationWork is what migrations have cost in this entry; see maxEntryWork.
@@ -68,17 +64,17 @@ type Shard struct {
 	activity activities
 }
 
-// NewShard returns the machine of an empty shard.
+// NewShard returns the machine of an empty shard that keeps its instances in memory.
 func NewShard() *Shard {
-	s := &Shard{}
-	s.reset()
+	s := newShard(kv.NewMemory(), memoryCacheBytes)
+	s.inMemory = true
 	return s
 }
 
+// reset empties all but the records.
 func (s *Shard) reset() {
 	s.applied, s.now, s.ledTerm, s.stage = 0, 0, 0, stage.Stage{}
-	s.records, s.marks = newRecords(), newSourceMarks()
-	s.expiring = newTree(expiry.less)
+	s.marks = newSourceMarks()
 	s.specs, s.tallies = map[SpecKey]*specState{}, tally.Counts{}
 	s.awaiting = newTree(func(a, b *awaitingStep) bool { return a.ref.Compare(b.ref) < 0 })
 	s.held = newTree(func(a, b *heldSteps) bool { return a.key.Compare(b.key) < 0 })
@@ -86,10 +82,10 @@ func (s *Shard) reset() {
 	s.outbox = newTree(func(a, b *statev1.OutboxItem) bool { return a.GetId() < b.GetId() })
 	s.reports, s.retention, s.restore = reports.New(), retention{}, restore{}
 	s.nextOutbox, s.live = 1, 0
-	s.deadlines, s.soonest = newTree(deadlineGroup.less), noDeadline
+	s.soonest = noDeadline
 }
 
-// record is the state of one identifier. A stored record may change only as records.own allows.
+// record is the state of one identifier.
 type record struct {
 	key Key
 	// live is nil once the instance was deleted or pruned: then the record is a tombstone.
@@ -106,12 +102,8 @@ type record struct {
 	earlier []*statev1.EarlierVersion
 	// positions outlive the instance, like the window.
 	positions *positions
-	// slot is where the record is stored, or where it was packed. It is nil for a new record.
-	slot *slot
-	// opened is in records.recent. It is nil if the record cannot be packed. idle is set when the record may be packed,
-	// unless it changes before.
-	opened *opened
-	idle   bool
+	// cached is the place of the record in the cache. It is nil for a new record.
+	cached *cached
 }
 
 // newInstance returns an empty record with an empty instance. They share one allocation.
@@ -171,16 +163,15 @@ type expiry struct {
 	key Key
 }
 
-// less puts the tombstones that the shard may forget early before all others.
-func (e expiry) less(o expiry) bool {
-	if e.untimed != o.untimed {
-		return o.untimed
-	}
+// compare orders the tombstones of one queue.
+func (e expiry) compare(o expiry) int {
 	if e.at != o.at {
-		return e.at < o.at
+		return cmp.Compare(e.at, o.at)
 	}
-	return e.key.Compare(o.key) < 0
+	return e.key.Compare(o.key)
 }
+
+func (e expiry) less(o expiry) bool { return e.compare(o) < 0 }
 
 // awaitingStep is a step whose verdict is not recorded yet. The shard keeps it even if the instance is deleted.
 type awaitingStep struct {
@@ -208,7 +199,7 @@ type awaitingStep struct {
 // *TimeoutResult for FireTimeout, *PruneResult for PruneInstance, *DropResult for DropSpecification,
 // []Move for MigrateInstances, and nil for the rest.
 func (s *Shard) Apply(index uint64, data []byte) ([]Result, error) {
-	return s.applyEntry(index, data, s)
+	return s.applyStored(index, data)
 }
 
 // ApplyUnread is like Apply, for an entry whose commands no caller on this node waits for. It is cheaper: it returns no
@@ -216,7 +207,7 @@ func (s *Shard) Apply(index uint64, data []byte) ([]Result, error) {
 func (s *Shard) ApplyUnread(index uint64, data []byte) ([]Result, error) {
 	s.unread = true
 	defer func() { s.unread = false }()
-	return s.applyEntry(index, data, s)
+	return s.applyStored(index, data)
 }
 
 func (s *Shard) apply(cmd *statev1.Command) Result {
@@ -302,11 +293,12 @@ func (s *Shard) supports(cmd *statev1.Command) bool {
 	return false
 }
 
+// record is for Apply. Readers call records.peek.
 func (s *Shard) record(key Key) *record { return s.records.get(key) }
 
 // begin prepares the shard for the commands of an entry.
-func (s *Shard) begin(commands int) {
-	s.answers = answers{left: commands}
+func (s *Shard) begin(commands []*statev1.Command) {
+	s.applying, s.answers = true, answers{left: len(commands)}
 	s.soonest, s.migrationWork = noDeadline, 0
 	if s.lastLevel >= LevelLookup {
 		// A leader whose replica of the catalog is behind writes a lower level. That must not bring back the old rules.
@@ -315,9 +307,48 @@ func (s *Shard) begin(commands int) {
 		s.soonest = 0 // other deadlines may count now
 	}
 	s.lastLevel = s.level
-	s.records.packIdle(commands)
-	s.expire(commands)
+	s.prefetch(commands)
+	s.expire(len(commands))
 	s.expireErased()
+}
+
+// prefetch reads the records of an entry together, which is much faster than one after the other.
+func (s *Shard) prefetch(commands []*statev1.Command) {
+	if len(commands) < 2 || len(s.records.classes) == 0 {
+		return
+	}
+	var missing []Key
+	for _, cmd := range commands {
+		if k := subjectOf(cmd); k != nil && s.records.cache[KeyOf(k)] == nil {
+			missing = append(missing, KeyOf(k))
+		}
+	}
+	if len(missing) > 0 {
+		s.records.fetch(missing)
+	}
+}
+
+// subjectOf returns the identifier of a command that is about one, else nil.
+func subjectOf(cmd *statev1.Command) *statev1.Key {
+	switch kind := cmd.GetKind().(type) {
+	case *statev1.Command_Step:
+		return kind.Step.GetKey()
+	case *statev1.Command_InitInstance:
+		return kind.InitInstance.GetKey()
+	case *statev1.Command_DeleteInstance:
+		return kind.DeleteInstance.GetKey()
+	case *statev1.Command_MockInstance:
+		return kind.MockInstance.GetKey()
+	case *statev1.Command_EndHold:
+		return kind.EndHold.GetKey()
+	case *statev1.Command_RecordVerdict:
+		return kind.RecordVerdict.GetStep().GetKey()
+	case *statev1.Command_FireTimeout:
+		return kind.FireTimeout.GetStep().GetKey()
+	case *statev1.Command_PruneInstance:
+		return kind.PruneInstance.GetStep().GetKey()
+	}
+	return nil
 }
 
 // expire forgets overdue tombstones. For each entry it forgets a bounded number, so that no entry takes long, but
@@ -332,7 +363,7 @@ func (s *Shard) expire(commands int) {
 		}
 		r := s.record(e.key)
 		if r == nil || r.live != nil || r.expiry() != e {
-			s.expiring.Delete(e)
+			s.records.expired(e)
 			continue
 		}
 		if r.incarnation >= s.nextIncarnation() {
@@ -343,7 +374,7 @@ func (s *Shard) expire(commands int) {
 		if !s.tooOld(e) {
 			s.retention.forgotten = max(s.retention.forgotten, e.at)
 		}
-		s.expiring.Delete(e)
+		s.records.expired(e)
 		s.marks.keep(r.key, 0, r.positions.all())
 		s.remove(r)
 		removed++
@@ -352,15 +383,11 @@ func (s *Shard) expire(commands int) {
 
 // overdue returns a tombstone that the shard may forget now.
 func (s *Shard) overdue() (e expiry, ok bool) {
-	if e, ok = s.expiring.Min(); ok && !e.untimed && (s.tooOld(e) || s.tooMany(e)) {
+	if e, ok = s.records.firstExpiry(false); ok && (s.tooOld(e) || s.tooMany(e)) {
 		return e, true
 	}
-	ok = false
-	s.expiring.Ascend(expiry{untimed: true}, func(first expiry) bool {
-		e, ok = first, s.tooOld(first)
-		return false
-	})
-	return e, ok
+	e, ok = s.records.firstExpiry(true)
+	return e, ok && s.tooOld(e)
 }
 
 // tooOld reports whether the shard may forget a tombstone because of its age. By then the shard no longer needs the

@@ -125,7 +125,7 @@ func (s *Shard) takeStep(key Key, rec *record, c *statev1.Step, req request) Res
 			return Result{Err: err}
 		}
 	}
-	return s.storeStep(s.records.own(rec), sp, t, req)
+	return s.storeStep(rec, sp, t, req)
 }
 
 // stepRequest returns the request of a step. follows has what the shard knows of its causes.
@@ -153,7 +153,7 @@ type request struct {
 	arrived, quietUntil int64
 }
 
-// storeStep stores a step in the record next, which the caller must own. If storeStep refuses the step, it has not
+// storeStep stores a step in the record next. If storeStep refuses the step, it has not
 // changed the record.
 func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req request) Result {
 	inst := next.live
@@ -167,7 +167,6 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 		return Result{Err: err}
 	}
 	r.time, r.given, r.kind = s.now, req.given, req.step
-	s.unschedule(next.key, inst)
 	s.withdrawTimeout(sp, next.key, inst, &req)
 	inst.seq++
 	inst.state = r.t.To
@@ -178,7 +177,6 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 	found := s.advanceRun(sp, inst, r.leaves)
 	s.forbidByRun(sp, inst, inst.seq)
 	s.reportViolations(sp, next.key, inst, found)
-	s.schedule(next.key, inst)
 	next.forgetLost(req.id)
 	ref, st := inst.ref(next.key), inst.history.at(inst.seq)
 	switch st.verdict {
@@ -240,7 +238,7 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	}
 	next := &record{key: key, deletedAt: s.now}
 	if rec != nil {
-		next = s.records.own(rec)
+		next = rec
 	}
 	res := &DeleteResult{Index: s.applied}
 	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.now, Kind: requests.Delete, Index: s.applied}
@@ -258,20 +256,17 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	} else if !res.Deleted {
 		return Result{Value: res}
 	}
-	s.put(next)
 	if next.live == nil {
 		next.deletedAt = s.now
-		s.expiring.Set(next.expiry())
-		s.records.shed(key)
 	}
+	s.put(next)
 	return Result{Value: res}
 }
 
-// endInstance makes a tombstone of a record that the caller owns, and reports the deletion.
+// endInstance makes a tombstone of a record, and reports the deletion.
 func (s *Shard) endInstance(rec *record) {
 	s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: rec.live.ref(rec.key).Proto(), State: rec.live.state})
 	s.keepInit(rec, &rec.window)
-	s.unschedule(rec.key, rec.live)
 	rec.live, rec.lost, rec.deletedAt = nil, nil, s.now
 	s.live--
 }

@@ -40,7 +40,6 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 	next := s.nextRecord(key, rec, sp, c.GetMeta(), false)
 	if rec.instance() != nil {
 		s.keepInit(rec, &next.window)
-		s.unschedule(key, rec.live)
 		s.live--
 		next.lost = nil
 	}

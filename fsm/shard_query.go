@@ -18,6 +18,10 @@ type Only struct {
 	// Since stands for instances whose last step or, if Created is set, whose initialisation is later. Zero stands for all.
 	Since   time.Time
 	Created bool
+	// Until stands for instances whose last step is not later. Zero stands for all.
+	Until time.Time
+	// Unfinished stands for the instances for which Candidate.Terminal is false.
+	Unfinished bool
 }
 
 // Scan is like List, for a caller that filters the instances itself and so needs more than their views. The
@@ -33,21 +37,37 @@ func (s *Shard) Later(namespace, spec, state, after string, created bool, floor 
 
 // Search is like Scan, and returns only some of the instances.
 func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if only.Overdue && !s.hasDeadlines(namespace, spec) {
-		return nil, "", false
+	list, end, more := s.candidates(search{namespace, spec, state, only, byID, rank{id: after}, limit})
+	return list, end.id, more
+}
+
+// Place is a place in the order of Latest. The zero value is the beginning.
+type Place struct {
+	At time.Time
+	ID string
+}
+
+// Latest is like Search, in another order: the latest last step comes first or, with only.Created, the latest initialisation.
+// Instances of the same time are in the order of their ids.
+func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, limit int) (list []Candidate, last Place, more bool) {
+	q := search{namespace, spec, state, only, byLastStep, rank{after.At.UnixNano(), after.ID}, limit}
+	if only.Created {
+		q.order = byCreation
 	}
-	last, more = s.scan(namespace, spec, state, after, limit, only.has, func(v *InstanceView, in *instance) {
-		list = append(list, Candidate{v, s.endingOf(s.spec(in.spec), in.state) >= doubtful})
-	})
+	list, end, more := s.candidates(q)
+	if end.id != "" {
+		last = Place{time.Unix(0, end.at), end.id}
+	}
 	return list, last, more
 }
 
-func (o Only) has(in *summary) bool {
-	at := in.updatedAt
-	if o.Created {
-		at = in.createdAt
-	}
-	return (in.offModel || !o.OffModel) && (in.overdue || !o.Overdue) && (o.Since.IsZero() || at > o.Since.UnixNano())
+func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
+	last, more = s.find(q, func(hits []hit) {
+		for _, h := range hits {
+			if r := s.records.recordOf(h.cached); r != nil {
+				list = append(list, Candidate{s.addDeadlines(s.viewOf(r), r.live), s.endingOf(s.spec(r.spec), r.live.state) >= doubtful})
+			}
+		}
+	})
+	return list, last, more
 }

@@ -76,14 +76,14 @@ func TestScanSaysWhatIsTerminal(t *testing.T) {
 	for _, c := range list {
 		terminal = append(terminal, c.Terminal)
 	}
-	if !slices.Equal(terminal, []bool{false, true}) || last != "i2" || more {
+	if !slices.Equal(terminal, []bool{false, true}) || last != "i1" || more {
 		t.Errorf("got %v, %q, %v", terminal, last, more)
 	}
 	listed, _, _ := s.List("default", "", "", "", 10)
 	if len(listed) != len(list) {
 		t.Errorf("List has %d instances and Scan %d", len(listed), len(list))
 	}
-	if list, last, more := s.Scan("default", "", "", "i0", 1); len(list) != 1 || list[0].Key.ID != "i1" || last != "i1" || !more {
+	if list, last, more := s.Scan("default", "", "", "", 1); len(list) != 1 || list[0].Key.ID != "i0" || last != "i0" || !more {
 		t.Errorf("got %v, %q, %v", list, last, more)
 	}
 	if list, _, more := s.Scan("other", "", "", "", 10); len(list) != 0 || more {

@@ -107,7 +107,7 @@ func (s *Shard) Instance(key Key) (*InstanceView, bool) {
 func (s *Shard) InstanceAt(key Key) (v *InstanceView, index uint64, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	r := s.record(key)
+	r := s.records.peek(key)
 	if r == nil || r.live == nil {
 		return nil, s.applied, false
 	}
@@ -119,38 +119,11 @@ func (s *Shard) InstanceAt(key Key) (v *InstanceView, index uint64, ok bool) {
 // parameter after of the next call. One call examines a bounded number of records, so that it delays Apply only
 // briefly: it may return fewer than limit instances, or none, with more set.
 func (s *Shard) List(namespace, spec, state, after string, limit int) (list []*InstanceView, last string, more bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	last, more = s.scan(namespace, spec, state, after, limit, nil, func(v *InstanceView, _ *instance) { list = append(list, v) })
+	found, last, more := s.Scan(namespace, spec, state, after, limit)
+	for _, c := range found {
+		list = append(list, c.InstanceView)
+	}
 	return list, last, more
-}
-
-// scan calls visit for each instance that List would return. If wanted is not nil, scan skips the instances for which
-// wanted returns false, and they do not count towards limit.
-func (s *Shard) scan(namespace, spec, state, after string, limit int, wanted func(*summary) bool, visit func(*InstanceView, *instance)) (last string, more bool) {
-	const maxLooked = 20_000
-	looked, found := 0, 0
-	s.records.ascend(Key{namespace, after}, func(at *slot) bool {
-		if at.key.Namespace != namespace {
-			return false
-		}
-		if at.key.ID == after && after != "" {
-			return true
-		}
-		if found == limit || looked == maxLooked {
-			more = true
-			return false
-		}
-		looked++
-		last = at.key.ID
-		if in := s.records.summary(at); in.live && (spec == "" || in.spec.Name == spec) && (state == "" || in.state == state) && (wanted == nil || wanted(&in)) {
-			found++
-			r := s.records.of(at)
-			visit(s.addDeadlines(s.viewOf(r), r.live), r.live)
-		}
-		return true
-	})
-	return last, more
 }
 
 // DeviationView counts a distinct deviating transition on this shard.
@@ -380,7 +353,7 @@ func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Ev
 func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	r := s.record(ref.Key)
+	r := s.records.peek(ref.Key)
 	if r == nil || r.live == nil || r.live.incarnation != ref.Incarnation || !r.live.history.has(ref.Seq) {
 		return nil, false
 	}

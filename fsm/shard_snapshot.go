@@ -13,10 +13,36 @@ import (
 const recordRun = 128
 
 // Snapshot returns a view of the state at the applied index, which later entries do not change. The time that it
-// takes depends on the number of specifications, not on the number of instances.
+// takes depends on the number of specifications and on the cache, not on the number of instances. The view holds files of the
+// store until it is released.
 func (s *Shard) Snapshot() Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var records *recordsView
+	err := s.whole()
+	if err == nil {
+		records, err = s.records.pin()
+	}
+	if err != nil {
+		return snapshot.NewView(s.applied, func(func(*statev1.Record) error) error { return err })
+	}
+	return pinnedSnapshot{s.view(records), records}
+}
+
+// pinnedSnapshot is a snapshot whose records are in a view of the store.
+type pinnedSnapshot struct {
+	*snapshot.View
+	records *recordsView
+}
+
+// Release implements Snapshot.
+func (p pinnedSnapshot) Release() {
+	p.View.Release()
+	p.records.release()
+}
+
+// view returns the state in memory together with records, which may be nil. The caller holds the lock for writing.
+func (s *Shard) view(records *recordsView) *snapshot.View {
 	numbers := s.reports.Numbers()
 	header := &statev1.ShardHeader{
 		AppliedIndex: s.applied, TimeUnixNano: s.now, LedTerm: s.ledTerm, NextOutbox: s.nextOutbox,
@@ -35,7 +61,7 @@ func (s *Shard) Snapshot() Snapshot {
 		specs[i] = p.clone()
 	}
 	counts, marks := s.tallies.Clone(), s.marks.tree.Copy()
-	records, awaiting, held, outbox, log := s.records.view(), s.awaiting.Copy(), s.held.Copy(), s.outbox.Copy(), s.reports.Clone()
+	awaiting, held, outbox, log := s.awaiting.Copy(), s.held.Copy(), s.outbox.Copy(), s.reports.Clone()
 	return snapshot.NewView(s.applied, func(emit func(*statev1.Record) error) error {
 		if err := emit(&statev1.Record{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,30 +11,54 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/kv"
 	"github.com/spexio/spex/internal/snaprecord"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// Restore replaces the state by that of a snapshot. If Restore returns an error, it has not changed the state.
+// restoreBytes is about how much memory for records a restore takes.
+const restoreBytes = 8 << 20
+
+// Restore replaces the state by that of a snapshot, and ends with a checkpoint. If Restore returns an error, it has not changed the
+// state.
 func (s *Shard) Restore(r io.Reader) error {
-	next := &shardRestore{Shard: NewShard()}
-	if err := snapshot.Read(r, next.decode); err != nil {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	old := s.Store()
+	var next *Shard
+	_, err := old.Replace(func(store kv.Store) error {
+		next = newShard(store, 0)
+		next.inMemory, next.headIsStale = s.inMemory, true
+		if err := (&shardRestore{Shard: next}).read(r); err != nil {
+			return err
+		}
+		_, err := next.Checkpoint()
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("restore shard: %w", err)
 	}
-	if err := next.finish(); err != nil {
-		return fmt.Errorf("restore shard: %w: %w", ErrSnapshot, err)
-	}
+	s.become(next)
+	_ = old.Close() // the new store is in its place, so at worst some files stay until the next start
+	return nil
+}
+
+// become takes over the state of another shard, which has just written a checkpoint.
+func (s *Shard) become(next *Shard) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	next.records.limit, next.records.maxClasses, next.records.fail = s.records.limit, s.records.maxClasses, s.fail
+	s.applying, s.headIsStale, s.unfinished = false, false, nil
+	s.checkpointed.Store(next.Checkpointed())
+	s.unwritten.Store(0)
 	s.applied, s.now, s.ledTerm, s.stage = next.applied, next.now, next.ledTerm, next.stage
-	s.records, s.expiring, s.specs, s.awaiting = next.records, next.expiring, next.specs, next.awaiting
+	s.records, s.specs, s.awaiting = next.records, next.specs, next.awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
-	s.deadlines, s.soonest, s.retention, s.tallies = next.deadlines, next.soonest, next.retention, next.tallies
+	s.soonest, s.retention, s.tallies = 0, next.retention, next.tallies
 	s.restore, s.level, s.lastLevel = next.restore, next.level, next.level
 	s.erased, s.erasedBegins, s.marks.tree = next.erased, next.erasedBegins, next.marks.tree
-	return nil
 }
 
 // shardRestore builds a shard from records. History and window records belong to the instance record before
@@ -48,6 +73,21 @@ type shardRestore struct {
 	// packed is the last record if the shard has packed it. The next one takes over the memory of its lists.
 	packed  *record
 	decoder snaprecord.Decoder
+	// highest is the highest key so far, nil before the first.
+	highest *Key
+	// unwritable is an error of the store, which says nothing about the snapshot.
+	unwritable error
+}
+
+// read restores a whole snapshot.
+func (b *shardRestore) read(r io.Reader) error {
+	err := snapshot.Read(r, b.decode)
+	if err == nil {
+		if err = b.finish(); err != nil {
+			err = fmt.Errorf("%w: %w", ErrSnapshot, err)
+		}
+	}
+	return cmp.Or(b.unwritable, err)
 }
 
 // decode restores an encoded record.
@@ -72,18 +112,19 @@ func (b *shardRestore) flush() error {
 		b.store(r)
 		return nil
 	}
-	old, replaced := b.records.load(r) // the records arrive in the order of their keys
-	b.countUse(r, old, replaced)
-	if r.slot == nil && r.live != nil {
+	if b.highest != nil && r.key.Compare(*b.highest) <= 0 {
+		return fmt.Errorf("the instance %q is out of order", r.key.ID)
+	}
+	b.highest = &r.key
+	b.records.load(r, b.Shard.spec(r.spec))
+	if b.addUses(r.spec, 1); r.live != nil {
+		b.live++
 		b.packed = r
 	}
-	if r.live == nil {
-		b.expiring.Set(r.expiry())
-		return nil
+	if b.records.changedSize > restoreBytes {
+		b.unwritable = b.records.flush()
 	}
-	b.live++
-	b.schedule(r.key, r.live)
-	return nil
+	return b.unwritable
 }
 
 func (b *shardRestore) undefined(key SpecKey) bool {

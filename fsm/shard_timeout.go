@@ -49,9 +49,7 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 	if !over {
 		return Result{Value: res}
 	}
-	next := s.records.own(rec)
-	live := next.live
-	s.unschedule(ref.Key, live)
+	live := rec.live
 	live.timedOut = ref.Seq
 	if s.level >= LevelLookup {
 		last := *live.history.at(ref.Seq)
@@ -60,8 +58,7 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 		s.reports.SeparateTimeouts()
 	}
 	s.activityOf(live.spec).Timeouts++
-	s.schedule(ref.Key, live)
-	s.put(next)
+	s.put(rec)
 	res.Fired = true
 	s.report(&statev1.ReportRecord{
 		Kind: typesv1.ReportKind_REPORT_KIND_TIMEOUT, Spec: live.spec.Proto(), Step: ref.Proto(), Transition: transitionProto(*live.history.at(ref.Seq).t),
@@ -93,14 +90,10 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 		Kind: typesv1.ReportKind_REPORT_KIND_PRUNED, Spec: rec.spec.Proto(), Step: ref.Proto(), Transition: transitionProto(*rec.live.history.at(ref.Seq).t),
 		State: rec.live.state, Deadline: at,
 	})
-	s.unschedule(ref.Key, rec.live)
-	next := s.records.own(rec)
-	s.keepInit(next, &next.window)
-	next.live, next.lost, next.deletedAt = nil, nil, s.now
+	s.keepInit(rec, &rec.window)
+	rec.live, rec.lost, rec.deletedAt = nil, nil, s.now
 	s.live--
-	s.put(next)
-	s.expiring.Set(next.expiry())
-	s.records.shed(ref.Key)
+	s.put(rec)
 	return Result{Value: res}
 }
 

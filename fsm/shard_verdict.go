@@ -65,11 +65,10 @@ func (s *Shard) settle(w *awaitingStep, j *typesv1.Judgement) {
 	p := s.spec(w.spec)
 	var live *instance
 	if rec := s.record(w.ref.Key); rec != nil {
-		next := s.records.own(rec)
-		defer s.put(next)
-		next.window.SetVerdict(w.ref.Incarnation, w.ref.Seq, j.GetVerdict())
-		if next.live != nil && next.live.incarnation == w.ref.Incarnation {
-			live = next.live
+		defer s.put(rec)
+		rec.window.SetVerdict(w.ref.Incarnation, w.ref.Seq, j.GetVerdict())
+		if rec.live != nil && rec.live.incarnation == w.ref.Incarnation {
+			live = rec.live
 			s.settleInstance(p, live, w, j)
 		}
 	}

@@ -15,11 +15,11 @@ func TestEveryFieldOfAStepIsPackedAndRestored(t *testing.T) {
 	in.history.first = 10
 	in.history.append(restoreStep(want, new(transitionOf(want.Transition))), 1)
 	var p packer
-	packed, ok := p.pack(r)
-	if !ok {
-		t.Fatal("the record was not packed")
+	again, err := p.unpack(r.key, p.pack(r))
+	if err != nil {
+		t.Fatal(err)
 	}
-	if got := p.unpack(r.key, packed).live.history.at(10).record(); !proto.Equal(got, want) {
+	if got := again.live.history.at(10).record(); !proto.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}
 }

@@ -101,10 +101,7 @@ func TestAFloodOfNamesHidesNoBug(t *testing.T) {
 	if n := s.Stats().Outbox; n != floodFrom+1 {
 		t.Errorf("the catalog gets %d deviations", n)
 	}
-	if _, ok := s.records.pack(s.record(Key{"default", "typo"})); !ok {
-		t.Error("after the flood an instance cannot be packed")
-	}
-	s.records, s.live = newRecords(), 0 // they would only make the snapshot slow
+	s.records, s.live = NewShard().records, 0 // they would only make the snapshot slow
 	if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil || !proto.Equal(s.Overflow("default", "")[0].Counts, overflow[0].Counts) {
 		t.Errorf("the snapshot has the overflow %v: %v", s.Overflow("default", ""), err)
 	}

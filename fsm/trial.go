@@ -82,15 +82,24 @@ type stored struct {
 // the next call, "" at the end. It locks the shard only to copy them.
 func (t *Trial) Run(s *Shard, after string, limit int, now time.Time, visit func(Tried) bool) (next string, err error) {
 	var list []stored
-	s.mu.RLock()
-	next = s.instancesOf(t.spec.key, after, func(at *slot, version uint64) bool {
-		if version >= t.first {
-			r := s.records.of(at).copy()
-			list = append(list, stored{r, s.viewOf(r), max(s.now, now.UnixNano()), s.restore.ended})
+	q := search{namespace: t.spec.key.Namespace, spec: t.spec.key.Name, after: rank{id: after}, limit: max(1, min(limit, maxPlanned))}
+	last, more := s.find(q, func(hits []hit) {
+		for _, h := range hits {
+			if h.summary.spec.Version < t.first {
+				continue
+			}
+			if r := s.records.recordOf(h.cached); r != nil {
+				r = r.copy()
+				list = append(list, stored{r, s.viewOf(r), max(s.now, now.UnixNano()), s.restore.ended})
+			}
 		}
-		return len(list) < min(limit, maxPlanned)
 	})
-	s.mu.RUnlock()
+	if err := s.Err(); err != nil {
+		return "", err
+	}
+	if more {
+		next = last.id
+	}
 	for i, old := range list {
 		tried, err := t.try(old)
 		if err != nil {
@@ -150,8 +159,7 @@ func (t *Trial) try(old stored) (Tried, error) {
 		res.Differences, res.Undecided = refused, 0
 		t.compare(&res, old.view, s.viewOf(rec))
 	}
-	s.unschedule(rec.key, in)
-	s.remove(rec)
+	s.records.dropCache()
 	return res, nil
 }
 

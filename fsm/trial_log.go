@@ -23,7 +23,7 @@ func NewTrial(def *typesv1.Specification) (*Trial, error) {
 	}
 	t.spec.namedFrontiers() // it would refuse the limit below
 	t.spec.definition.HistoryLimit = math.MaxInt32
-	t.shard.now, t.shard.applied, t.shard.clockless = 1, 1, true
+	t.shard.now, t.shard.applied = 1, 1
 	return t, nil
 }
 
@@ -88,8 +88,7 @@ func (t *Trial) End(quietUntil int64, visit func(*Checked)) {
 		}
 		visit(&c)
 	}
-	s.remove(rec)
-	s.records.recent = s.records.recent[:0]
+	s.records.dropCache()
 	if s.reports.Last() > maxTrialReports {
 		s.reports = reports.New()
 		s.outbox.Clear()

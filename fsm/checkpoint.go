@@ -1,0 +1,229 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/spexio/spex/internal/kv"
+)
+
+// LevelDisk is the first feature level at which a replica need not write full snapshots: every node can open its checkpoints.
+const LevelDisk = 8
+
+// memoryCacheBytes is the cache of a shard whose store is in memory.
+const memoryCacheBytes = 32 << 20
+
+// storage is what a shard knows about its checkpoints. None of it is replicated.
+type storage struct {
+	// writing is held by whoever writes to the store outside of Apply. It is taken before the lock of the machine.
+	writing sync.Mutex
+	// inMemory is set for a shard that writes its records back by itself, and has no checkpoints.
+	inMemory bool
+	// applying is set during a log entry. It stays set if the entry has ended in a panic, and left half of its changes.
+	applying bool
+	// headIsStale is set if the state has changed since the last checkpoint without a log entry.
+	headIsStale bool
+	// unfinished is a checkpoint that the store may have or not. It must be written before any other.
+	unfinished *checkpoint
+
+	checkpointed atomic.Uint64
+	unwritten    atomic.Int64
+
+	failing sync.Once
+	// failure is set before failed is closed.
+	failure error
+	failed  chan struct{}
+}
+
+// checkpoint is the state of a shard at an index, on its way to the store.
+type checkpoint struct {
+	*writeBack
+	index uint64
+}
+
+func newShard(store kv.Store, cacheBytes int) *Shard {
+	s := &Shard{storage: storage{failed: make(chan struct{})}}
+	s.records = newRecords(store, cacheBytes, s.fail)
+	s.reset()
+	return s
+}
+
+// OpenShard returns the machine of a shard at the last checkpoint in a store. An empty store is an empty shard. The caller takes the
+// checkpoints, and at the end closes Store.
+func OpenShard(store kv.Store, cacheBytes int64) (*Shard, error) {
+	s := newShard(store, int(cacheBytes))
+	var values [2]string
+	if err := store.Get([][]byte{[]byte(kv.Head), {contentsKind}}, func(i int, value []byte) { values[i] = string(value) }); err != nil {
+		return nil, fmt.Errorf("read the checkpoint: %w", err)
+	}
+	if values == [2]string{} {
+		return s, nil
+	}
+	if err := s.records.contents.load(store, values[1]); err != nil {
+		return nil, fmt.Errorf("read the checkpoint: %w", err)
+	}
+	if err := (&shardRestore{Shard: s}).read(strings.NewReader(values[0])); err != nil {
+		return nil, fmt.Errorf("read the checkpoint: %w", err)
+	}
+	s.recount()
+	s.lastLevel = s.level
+	s.checkpointed.Store(s.applied)
+	return s, nil
+}
+
+// Checkpoint makes the state durable in one write, and returns its applied index. Entries are applied meanwhile. It may be repeated
+// after an error, unless Err is set.
+func (s *Shard) Checkpoint() (index uint64, err error) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if err := s.finishCheckpoint(); err != nil {
+		return 0, err
+	}
+	s.mu.Lock()
+	if err := s.whole(); err != nil || s.inMemory || s.applied == s.Checkpointed() && !s.headIsStale {
+		defer s.mu.Unlock()
+		if err == nil && s.inMemory {
+			err = s.records.flush()
+		}
+		return s.applied, err
+	}
+	c, head := &checkpoint{s.records.freeze(), s.applied}, s.view(nil)
+	s.unfinished, s.headIsStale = c, false
+	s.mu.Unlock()
+	var encoded bytes.Buffer
+	if _, err := head.WriteTo(&encoded); err != nil {
+		s.fail(err)
+		return 0, s.Err()
+	}
+	c.prepare(kv.Pair{Key: []byte(kv.Head), Value: encoded.Bytes()})
+	if err := s.finishCheckpoint(); err != nil {
+		return 0, err
+	}
+	return c.index, nil
+}
+
+// finishCheckpoint writes the unfinished checkpoint, if there is one. The caller holds writing.
+func (s *Shard) finishCheckpoint() error {
+	c := s.unfinished
+	if err := s.Err(); err != nil || c == nil {
+		return err
+	}
+	if err := c.from.store.Write(c.batch); err != nil {
+		return fmt.Errorf("write the checkpoint at index %d: %w", c.index, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.whole(); err != nil {
+		return err
+	}
+	c.finish()
+	s.unfinished = nil
+	s.checkpointed.Store(c.index)
+	s.unwritten.Store(int64(s.records.changedSize))
+	return nil
+}
+
+// whole returns an error if the state in memory must not leave the shard. The caller holds the lock.
+func (s *Shard) whole() error {
+	if err := s.Err(); err != nil || !s.applying {
+		return err
+	}
+	return errors.New("the last log entry was applied only in part")
+}
+
+// Checkpointed returns the applied index of the last checkpoint.
+func (s *Shard) Checkpointed() uint64 { return s.checkpointed.Load() }
+
+// Unwritten returns about how much memory the records take that have changed since the last checkpoint. They cannot leave the cache.
+func (s *Shard) Unwritten() int64 { return s.unwritten.Load() }
+
+// SetCacheBytes bounds the memory for records, as far as Unwritten allows.
+func (s *Shard) SetCacheBytes(n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.records.limit = int(n); !s.applying {
+		s.records.shrink()
+		s.unwritten.Store(int64(s.records.changedSize))
+	}
+}
+
+// CachedBytes returns about how much memory the records take.
+func (s *Shard) CachedBytes() int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return int64(s.records.size + s.records.openSize)
+}
+
+// Store returns the store of the shard. Restore replaces it, and closes the old one.
+func (s *Shard) Store() kv.Store {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.records.store
+}
+
+// Level returns the feature level by which the shard applies entries, or 0 below LevelLookup.
+func (s *Shard) Level() uint32 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.level < LevelLookup {
+		return 0
+	}
+	return s.level
+}
+
+// Err returns the first error of a read from the store. After it the shard applies nothing. The methods that read instances then
+// return too few, so their callers must check Err afterwards. It is always nil for a shard from NewShard.
+func (s *Shard) Err() error {
+	select {
+	case <-s.failed:
+		return s.failure
+	default:
+		return nil
+	}
+}
+
+// Failed returns a channel that is closed when Err is set.
+func (s *Shard) Failed() <-chan struct{} { return s.failed }
+
+func (s *Shard) fail(err error) {
+	s.failing.Do(func() {
+		s.failure = fmt.Errorf("the stored instances cannot be read: %w", err)
+		close(s.failed)
+	})
+}
+
+// applyStored is applyEntry for a machine whose reads can fail.
+func (s *Shard) applyStored(index uint64, data []byte) (results []Result, err error) {
+	if err := s.Err(); err != nil {
+		return nil, err
+	}
+	defer func() {
+		switch p := recover().(type) {
+		case nil:
+		case readFailure:
+			results, err = nil, fmt.Errorf("entry %d: %w", index, s.Err())
+		default:
+			panic(p)
+		}
+	}()
+	return s.applyEntry(index, data, s)
+}
+
+// end brings the cache to rest after the commands of an entry.
+func (s *Shard) end() {
+	rs := s.records
+	if s.soonest == 0 { // other deadlines may count now
+		rs.reconsiderLumped()
+	}
+	s.soonest = min(s.soonest, rs.settleAll(s.spec))
+	rs.shrink()
+	if s.inMemory && rs.changedSize > rs.limit/2 {
+		rs.must(rs.flush())
+	}
+	s.unwritten.Store(int64(rs.changedSize))
+	s.applying = false
+}

@@ -1,0 +1,126 @@
+package fsm
+
+import (
+	"cmp"
+	"math"
+	"strings"
+)
+
+// deadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
+// at which the instance is still too young to be pruned. The deadline has passed only after that instant.
+type deadline struct {
+	kind deadlineKind
+	spec SpecKey
+	// state is empty for ruleDeadline.
+	state string
+	at    int64
+	ref   StepRef
+}
+
+func (d deadline) compare(o deadline) int {
+	return cmp.Or(cmp.Compare(d.kind, o.kind), d.spec.Compare(o.spec), strings.Compare(d.state, o.state), cmp.Compare(d.at, o.at), d.ref.Compare(o.ref))
+}
+
+// deadlineSearch finds the deadlines that have passed, or else the next one. The shard acts only on deadlines that count (see
+// Shard.counts). That depends on the specification, its model and the state, but not on the instance. So the search decides it once
+// for each class, and a change of a model need not update any instance.
+type deadlineSearch struct {
+	*Shard
+	now    int64
+	passed best[deadline]
+	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
+	soonest int64
+}
+
+func (d *deadlineSearch) run() (err error) {
+	defer catchMalformed(&err, "the index of deadlines")
+	for _, c := range d.records.changed {
+		if !d.matters(c.soonest) {
+			continue
+		}
+		in, p := &c.summary, d.spec(c.summary.spec)
+		for kind := range deadlineKinds {
+			from := in.at
+			if kind == ruleDeadline {
+				from = in.due
+			}
+			if at := d.deadlineFrom(p, kind, from); in.traits.has(kind.trait()) && d.matters(at) && d.counts(p, kind, in.state) {
+				d.note(deadline{kind, in.spec, in.state, at, StepRef{c.key, in.incarnation, in.seq}})
+			}
+		}
+	}
+	for kind := range deadlineKinds {
+		for _, c := range d.records.classes {
+			if !c.traits.has(kind.trait()) {
+				continue
+			}
+			if err := d.readClass(c, kind); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// matters reports whether a deadline at a time would change the result.
+func (d *deadlineSearch) matters(at int64) bool {
+	return at < d.now || at < d.soonest && len(d.passed.items) == 0
+}
+
+// deadlineFrom returns the deadline of an instance that has a time in the index of a kind.
+func (s *Shard) deadlineFrom(p *specState, kind deadlineKind, indexed int64) int64 {
+	switch {
+	case kind == ruleDeadline || indexed == noDeadline:
+		return indexed
+	case kind == timeoutDeadline:
+		return max(indexed, s.restore.ended) + p.rules.timeout
+	}
+	return max(indexed, s.restore.ended) + p.rules.prune
+}
+
+func (d *deadlineSearch) note(found deadline) {
+	if found.at >= d.now {
+		d.soonest = min(d.soonest, found.at)
+		return
+	}
+	if found.kind == ruleDeadline {
+		found.state = ""
+	}
+	d.passed.add(found)
+}
+
+func (d *deadlineSearch) readClass(c *class, kind deadlineKind) error {
+	p, floor, lumped := d.spec(c.spec), &c.floors[kind], c.traits.has(isLumped)
+	index, earliest := c.index(updatedKind), deadline{kind: kind, spec: c.spec, state: c.state, at: d.deadlineFrom(p, kind, floor.Load())}
+	if kind == ruleDeadline {
+		index.kind, earliest.state = dueKind, ""
+	}
+	if !d.matters(earliest.at) || !d.passed.wants(earliest) || !lumped && !d.counts(p, kind, c.state) {
+		return nil
+	}
+	first, found := int64(noDeadline), 0
+	err := d.records.scanIndex(d.records.store, index, floor.Load(), noDeadline, false, func(in *indexed) bool {
+		key, state := Key{c.spec.Namespace, in.id}, cmp.Or(in.state, c.state)
+		if d.records.overrides(key) || lumped && !d.counts(p, kind, state) {
+			return true
+		}
+		at := d.deadlineFrom(p, kind, in.at)
+		d.note(deadline{kind, c.spec, state, at, StepRef{key, in.incarnation, in.seq}})
+		first, found = min(first, in.at), found+1
+		return at < d.now && found < d.passed.limit
+	})
+	if err == nil {
+		floor.Store(first) // the next checkpoint lowers it for the records that were passed over as changed
+	}
+	return err
+}
+
+// reconsiderLumped makes searches look again at the deadlines in lumped classes that they have passed over, because these did not
+// count.
+func (rs *records) reconsiderLumped() {
+	for _, c := range rs.classes {
+		if c.traits.has(isLumped) {
+			c.lowerFloors(math.MinInt64)
+		}
+	}
+}

@@ -1,0 +1,278 @@
+package fsm
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/rules"
+)
+
+// traits are what lists and timers ask about a record, besides its specification, state and times. The values are stored.
+type traits uint16
+
+const (
+	isLive traits = 1 << iota
+	isTombstone
+	isOffModel
+	isOverdue
+	// hasTimeout, hasRuleDeadline and hasPruneDeadline are in the order of deadlineKind. The deadline may not count.
+	hasTimeout
+	hasRuleDeadline
+	hasPruneDeadline
+	// isLumped marks a class that has the instances of many states; see maxClasses.
+	isLumped
+)
+
+func (t traits) has(o traits) bool { return t&o != 0 }
+
+// classKey is what the records of a class have in common.
+type classKey struct {
+	spec   SpecKey
+	state  string
+	traits traits
+}
+
+// filing has the times by which the indexes have a record. class is 0 if the store does not have the record.
+type filing struct {
+	class uint32
+	// untimed is that of the expiry of a tombstone.
+	live, untimed bool
+	// at is the time of the last step, or that of the expiry. due is the earliest deadline of the rules, or noDeadline.
+	at, createdAt, due int64
+}
+
+func (r *record) filing(class uint32) filing {
+	in := r.live
+	if in == nil {
+		e := r.expiry()
+		return filing{class: class, untimed: e.untimed, at: e.at}
+	}
+	f := filing{class: class, live: true, at: in.updatedAt(), createdAt: in.createdAt, due: noDeadline}
+	if due, ok := rules.Next(in.rules); ok {
+		f.due = due
+	}
+	return f
+}
+
+func (f *filing) expiry(key Key) expiry { return expiry{untimed: f.untimed, at: f.at, key: key} }
+
+// summary has all that the indexes know about a record, but the number of its class. It has no traits if there is no record.
+type summary struct {
+	classKey
+	filing
+	incarnation, seq uint64
+}
+
+// summarize returns the summary of a record that has an instance of p, and a time before which it has no deadline.
+func (p *specState) summarize(r *record) (s summary, soonest int64) {
+	in := r.live
+	s = summary{classKey{in.spec, in.state, isLive}, r.filing(0), in.incarnation, in.seq}
+	s.traits |= traits(flagIf(in.offModel, uint64(isOffModel)) | flagIf(in.overdue(), uint64(isOverdue)) | flagIf(s.due != noDeadline, uint64(hasRuleDeadline)))
+	soonest = s.due
+	for _, kind := range [...]deadlineKind{timeoutDeadline, pruneDeadline} {
+		if d, ok := p.allows(kind, in); ok {
+			s.traits, soonest = s.traits|kind.trait(), min(soonest, s.at+d)
+		}
+	}
+	return s, soonest
+}
+
+// maxClasses bounds the classes of a shard, and so its memory and the work of a list, when a program puts ids into the names of
+// its states. Beyond it, new states share the lumped classes of their specification.
+const maxClasses = 4096
+
+// class is a set of stored records that lists and timers treat alike. It has a part of each index to itself. The numbers of
+// classes belong to one replica, and are never used again. A class is immutable, apart from floors.
+type class struct {
+	classKey
+	number uint32
+	count  int
+	// bySlot has for each slot with records, in order, its distance from the one before and the count, as varints. So a split need
+	// not count.
+	bySlot string
+	// floors has for each kind of deadline a time before which the index has nothing to find. A search from there need not
+	// pass over the keys that were deleted.
+	floors *[deadlineKinds]atomic.Int64
+}
+
+func newClass(key classKey, number uint32) *class {
+	key.spec.Namespace, key.spec.Name, key.state = strings.Clone(key.spec.Namespace), strings.Clone(key.spec.Name), strings.Clone(key.state)
+	c := &class{classKey: key, number: number, floors: new([deadlineKinds]atomic.Int64)}
+	c.lowerFloors(math.MinInt64)
+	return c
+}
+
+func (c *class) lowerFloors(to int64) {
+	for i := range c.floors {
+		c.floors[i].Store(min(c.floors[i].Load(), to))
+	}
+}
+
+func (c *class) index(kind byte) timeIndex { return timeIndex{kind, c.number, c.spec.Namespace} }
+
+// recounted returns the class with changes of its counts, and without the records of other slots.
+func (c *class) recounted(changes map[uint16]int, slots slotRange) *class {
+	next := &class{classKey: c.classKey, number: c.number, floors: c.floors}
+	var b []byte
+	var last uint16
+	emit := func(slot uint16, n int) {
+		if n > 0 && slots.has(slot) {
+			b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(slot-last)), uint64(n))
+			last, next.count = slot, next.count+n
+		}
+	}
+	changed := slices.Sorted(maps.Keys(changes))
+	for u, slot := (unpacker{c.bySlot}), uint16(0); u.data != ""; {
+		slot += uint16(u.uvarint())
+		n := int(u.uvarint())
+		for ; len(changed) > 0 && changed[0] <= slot; changed = changed[1:] {
+			if changed[0] == slot {
+				n += changes[slot]
+			} else {
+				emit(changed[0], changes[changed[0]])
+			}
+		}
+		emit(slot, n)
+	}
+	for _, slot := range changed {
+		emit(slot, changes[slot])
+	}
+	next.bySlot = string(b)
+	return next
+}
+
+func classStoreKey(number uint32) []byte {
+	return binary.BigEndian.AppendUint32([]byte{classKind}, number)
+}
+
+// pair returns the class as the store has it. An empty class is deleted.
+func (c *class) pair() kv.Pair {
+	p := kv.Pair{Key: classStoreKey(c.number)}
+	if c.count > 0 {
+		p.Value = append(packText(packSpec(binary.AppendUvarint(nil, uint64(c.traits)), c.spec), c.state), c.bySlot...)
+	}
+	return p
+}
+
+// contents describes what the store of a shard has. A copy stays as it is.
+type contents struct {
+	classes   map[uint32]*class
+	nextClass uint32
+	// slots has the slots whose keys count. sweepFrom is the first key that may be of another slot; it is empty if none is.
+	slots     slotRange
+	sweepFrom string
+	// obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
+	obsolete bool
+}
+
+func (c *contents) pair() kv.Pair {
+	b := []byte{storeFormat}
+	for _, n := range []uint32{c.nextClass, uint32(c.slots.first), uint32(c.slots.end)} {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return kv.Pair{Key: []byte{contentsKind}, Value: append(b, c.sweepFrom...)}
+}
+
+// load reads the contents of a store. value is that of pair.
+func (c *contents) load(store kv.Reader, value string) (err error) {
+	defer catchMalformed(&err, "the list of contents")
+	u := unpacker{value}
+	if format := u.uvarint(); format != storeFormat {
+		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: upgrade the node", format, storeFormat)
+	}
+	c.nextClass, c.slots.first, c.slots.end = uint32(u.uvarint()), uint16(u.uvarint()), uint16(u.uvarint())
+	c.sweepFrom, c.classes = u.data, map[uint32]*class{}
+	err = store.Scan([]byte{classKind}, []byte{classKind + 1}, false, func(key, value []byte) bool {
+		u := unpacker{string(value)}
+		stored := newClass(classKey{traits: traits(u.uvarint()), spec: u.spec(), state: u.text()}, binary.BigEndian.Uint32(key[1:]))
+		stored.bySlot = u.data
+		c.classes[stored.number] = stored
+		return true
+	})
+	c.narrow(c.slots)
+	return err
+}
+
+// narrow counts only the records of some slots from now on.
+func (c *contents) narrow(slots slotRange) {
+	classes := map[uint32]*class{}
+	for number, old := range c.classes {
+		if next := old.recounted(nil, slots); next.count > 0 {
+			classes[number] = next
+		}
+	}
+	c.classes, c.slots = classes, slots
+}
+
+// recount derives the counts of a shard from its store, which must have every record.
+func (s *Shard) recount() {
+	s.live, s.records.count = 0, 0
+	for _, p := range s.specs {
+		p.uses = 0
+	}
+	for _, c := range s.records.classes {
+		s.addUses(c.spec, c.count)
+		if s.records.count += c.count; c.traits.has(isLive) {
+			s.live += c.count
+		}
+	}
+}
+
+// StateCount counts the instances of a version of a specification that are in one state.
+type StateCount struct {
+	Spec  SpecKey
+	State string
+	// Other is set for the sum of the states that a shard does not count one by one, because it has thousands. State is empty then.
+	Other bool
+	// OffModel and Overdue are parts of Instances; see Only.
+	Instances, OffModel, Overdue int
+}
+
+// CountStates counts the instances of a namespace by version and state, in that order. An empty spec matches all. Its time does
+// not depend on the number of instances.
+func (s *Shard) CountStates(namespace, spec string) []StateCount {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	counts := map[classKey]*StateCount{}
+	add := func(of *classKey, n int) {
+		if !of.traits.has(isLive) || of.spec.Namespace != namespace || spec != "" && of.spec.Name != spec {
+			return
+		}
+		name := classKey{of.spec, of.state, of.traits & isLumped}
+		c := counts[name]
+		if c == nil {
+			c = &StateCount{Spec: of.spec, State: of.state, Other: of.traits.has(isLumped)}
+			counts[name] = c
+		}
+		c.Instances += n
+		if of.traits.has(isOffModel) {
+			c.OffModel += n
+		}
+		if of.traits.has(isOverdue) {
+			c.Overdue += n
+		}
+	}
+	left := map[uint32]int{}
+	for _, c := range s.records.changed {
+		left[c.stored.class]++
+		add(&c.summary.classKey, 1)
+	}
+	for number, c := range s.records.classes {
+		add(&c.classKey, c.count-left[number])
+	}
+	var list []StateCount
+	for _, c := range counts {
+		if c.Instances > 0 {
+			list = append(list, *c)
+		}
+	}
+	slices.SortFunc(list, func(a, b StateCount) int { return cmp.Or(a.Spec.Compare(b.Spec), strings.Compare(a.State, b.State)) })
+	return list
+}

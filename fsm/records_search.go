@@ -1,0 +1,292 @@
+package fsm
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/kv"
+)
+
+const (
+	// maxFound bounds the instances that one search returns, so that it delays Apply only briefly.
+	maxFound = 20_000
+	// maxWalked and maxFetched bound the records that a search reads one after the other, and one by one, in vain.
+	maxWalked  = 5_000
+	maxFetched = 256
+	// fewSelected is the number of instances up to which it is cheaper to read all their keys in an index than to walk.
+	fewSelected = 20_000
+	// unlockedReads is how often a search reads the store without the lock. It must read again if a checkpoint has ended meanwhile.
+	unlockedReads = 2
+)
+
+// searchOrder is the order of a search.
+type searchOrder uint8
+
+const (
+	byID searchOrder = iota
+	byLastStep
+	byCreation
+)
+
+// rank is a place in the order of a search: later times first, then by id. For byID the time is 0.
+type rank struct {
+	at int64
+	id string
+}
+
+func (r rank) compare(o rank) int {
+	if r.at != o.at {
+		return cmp.Compare(o.at, r.at)
+	}
+	return strings.Compare(r.id, o.id)
+}
+
+// search asks for instances. An empty spec or state matches all.
+type search struct {
+	namespace, spec, state string
+	only                   Only
+	order                  searchOrder
+	// after is the place before the first instance. Its id is empty at the beginning.
+	after rank
+	limit int
+}
+
+// hit is an instance that a search has found.
+type hit struct {
+	rank
+	// cached is of the cache if the record has changed, and otherwise made for the search. It has the summary.
+	*cached
+}
+
+func (q *search) rankOf(id string, at, createdAt int64) rank {
+	switch q.order {
+	case byLastStep:
+		return rank{at, id}
+	case byCreation:
+		return rank{createdAt, id}
+	}
+	return rank{id: id}
+}
+
+// takes reports whether the search selects an instance by its place and times.
+func (q *search) takes(r rank, at, createdAt int64) bool {
+	since := at
+	if q.only.Created {
+		since = createdAt
+	}
+	return (q.after.id == "" || q.after.compare(r) < 0) && (q.only.Since.IsZero() || since > q.only.Since.UnixNano()) && (q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
+}
+
+// selects reports whether a search selects the instances of a class, or some of them if the class is lumped.
+func (s *Shard) selects(q *search, c *classKey) bool {
+	wanted := isLive | traits(flagIf(q.only.OffModel, uint64(isOffModel))|flagIf(q.only.Overdue, uint64(isOverdue)))
+	if c.traits&wanted != wanted || c.spec.Namespace != q.namespace || q.spec != "" && c.spec.Name != q.spec {
+		return false
+	}
+	return c.traits.has(isLumped) || (q.state == "" || c.state == q.state) && (!q.only.Unfinished || s.endingOf(s.spec(c.spec), c.state) < doubtful)
+}
+
+// find calls use with the first instances that a search selects, while it holds the lock for reading. It does a bounded amount of
+// work: if more is set, the search can be continued after last.
+func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
+	if q.limit < 0 || q.limit > maxFound {
+		q.limit = maxFound
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	stored, err := s.searchStore(&q)
+	if err != nil {
+		s.fail(err)
+		return rank{}, false
+	}
+	found := best[hit]{limit: q.limit + 1, compare: func(a, b hit) int { return a.compare(b.rank) }}
+	for _, h := range stored.hits {
+		switch {
+		case s.records.overrides(h.key):
+		case h.packed == "":
+			s.fail(fmt.Errorf("an index has the instance %q, which has no record", h.id))
+		case s.selects(&q, &h.summary.classKey):
+			found.add(h)
+		}
+	}
+	for _, c := range s.records.changed {
+		in := &c.summary
+		h := hit{q.rankOf(c.key.ID, in.at, in.createdAt), c}
+		if in.live && q.takes(h.rank, in.at, in.createdAt) && (!stored.more || h.compare(stored.through) <= 0) && found.wants(h) && s.selects(&q, &in.classKey) {
+			found.add(h)
+		}
+	}
+	hits := found.sorted()
+	cut := len(hits) > q.limit
+	hits = hits[:min(len(hits), q.limit)]
+	switch {
+	case stored.more && !cut:
+		last = stored.through
+	case len(hits) > 0:
+		last = hits[len(hits)-1].rank
+	case cut:
+		last = q.after
+	}
+	use(hits)
+	return last, cut || stored.more
+}
+
+// searchStore runs a search on the store. The caller holds the lock for reading, which searchStore gives up meanwhile. The store may
+// have the checkpoint under way or not: the cache overrides all that it changes.
+func (s *Shard) searchStore(q *search) (*storeSearch, error) {
+	for reads := 0; ; reads++ {
+		rs, writes := s.records, s.records.writes
+		x := &storeSearch{search: q, contents: rs.contents, store: rs.store, selected: map[uint32]*class{}}
+		for number, c := range rs.classes {
+			if x.all += c.count; s.selects(q, &c.classKey) {
+				x.selected[number], x.some = c, x.some+c.count
+			}
+		}
+		if len(x.selected) == 0 || reads == unlockedReads {
+			return x, x.run()
+		}
+		s.mu.RUnlock()
+		err := x.run()
+		if s.mu.RLock(); s.records == rs && rs.writes == writes {
+			return x, err
+		}
+	}
+}
+
+// storeSearch is the part of a search that reads the store.
+type storeSearch struct {
+	*search
+	contents
+	store    kv.Reader
+	selected map[uint32]*class
+	// some counts the records of the selected classes, all those of all.
+	some, all int
+
+	// hits has all selected instances, or if more is set, all up to through. A hit without a record is one that only an index has.
+	hits    []hit
+	through rank
+	more    bool
+}
+
+// run chooses the way. Only the order by last step has an index for each class. For the others, it is cheap to walk through all
+// instances in that order if many are selected, and to sort the keys of the selected classes if few are.
+func (x *storeSearch) run() (err error) {
+	defer catchMalformed(&err, "an index or a record")
+	if len(x.selected) == 0 {
+		return nil
+	}
+	many := x.some > x.all/4
+	if x.order != byLastStep && (many || x.some > fewSelected) {
+		walk := x.walkIDs
+		if x.order == byCreation {
+			walk = x.walkCreations
+		}
+		if err := walk(); err != nil || many || len(x.hits) > 0 || !x.more {
+			return err
+		}
+	}
+	return x.readClasses()
+}
+
+// check makes a hit of a record, if it is selected. An unknown class is one of the checkpoint under way.
+func (x *storeSearch) check(key Key, r storedRecord) {
+	c := x.selected[r.class]
+	if c == nil {
+		return
+	}
+	in := summary{classKey: c.classKey}
+	in.traits &^= isLumped
+	in.state, in.createdAt, in.at = peekInstance(r.packed)
+	if at := x.rankOf(key.ID, in.at, in.createdAt); x.takes(at, in.at, in.createdAt) && (x.state == "" || in.state == x.state) {
+		x.hits = append(x.hits, hit{at, &cached{key: key, packed: r.packed, summary: in}})
+	}
+}
+
+func (x *storeSearch) walkIDs() error {
+	walked := 0
+	from, to := appendRecordKey(nil, Key{x.namespace, x.after.id}), beyond(appendRecordKey(nil, Key{Namespace: x.namespace}))
+	return x.scanRecords(x.store, from, to, func(key Key, value []byte) bool {
+		if x.more = len(x.hits) > x.limit || walked-len(x.hits) == maxWalked; x.more {
+			return false
+		}
+		if class, _ := binary.Uvarint(value); x.selected[uint32(class)] != nil {
+			x.check(key, storedRecordOf(value))
+		}
+		walked, x.through = walked+1, rank{id: key.ID}
+		return true
+	})
+}
+
+func (x *storeSearch) walkCreations() error {
+	first := best[rank]{limit: x.limit + 1, compare: rank.compare}
+	if x.some < x.all {
+		first.limit += maxFetched
+	}
+	from, to := x.span(byCreation)
+	err := x.scanIndex(x.store, timeIndex{kind: createdKind, namespace: x.namespace}, from, to, true, func(in *indexed) bool {
+		if r := (rank{in.at, in.id}); x.after.id == "" || x.after.compare(r) < 0 {
+			first.add(r)
+		}
+		return !first.full || in.at >= first.bound.at
+	})
+	if err != nil {
+		return err
+	}
+	return x.fetch(&first)
+}
+
+// span returns the times that a search must look at in the index of an order. No instance takes a step before its creation.
+func (x *storeSearch) span(index searchOrder) (from, to int64) {
+	from, to = math.MinInt64, math.MaxInt64
+	if !x.only.Since.IsZero() && (x.only.Created || index == byLastStep) {
+		from = x.only.Since.UnixNano()
+	}
+	if !x.only.Until.IsZero() {
+		to = x.only.Until.UnixNano()
+	}
+	if x.after.id != "" && x.order == index {
+		to = min(to, x.after.at)
+	}
+	return from, to
+}
+
+func (x *storeSearch) readClasses() error {
+	first := best[rank]{limit: x.limit + 1, compare: rank.compare}
+	from, to := x.span(byLastStep)
+	for _, c := range x.selected {
+		err := x.scanIndex(x.store, c.index(updatedKind), from, to, true, func(in *indexed) bool {
+			r := x.rankOf(in.id, in.at, in.createdAt)
+			if x.takes(r, in.at, in.createdAt) && (x.state == "" || !c.traits.has(isLumped) || in.state == x.state) {
+				first.add(r)
+			}
+			return x.order == byID || !first.full || in.at >= first.bound.at
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return x.fetch(&first)
+}
+
+// fetch reads the records of the first instances in an index.
+func (x *storeSearch) fetch(first *best[rank]) error {
+	var keys []Key
+	for _, r := range first.sorted() {
+		keys = append(keys, Key{x.namespace, r.id})
+	}
+	x.through, x.more = first.bound, first.full
+	slices.SortFunc(keys, Key.Compare)
+	keys = slices.Compact(keys) // a checkpoint may have moved an instance from one class to the next
+	values, err := x.read(x.store, keys)
+	for i, r := range values {
+		if r.packed == "" {
+			x.hits = append(x.hits, hit{rank{id: keys[i].ID}, &cached{key: keys[i]}})
+		}
+		x.check(keys[i], r)
+	}
+	return err
+}

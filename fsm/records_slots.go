@@ -1,0 +1,91 @@
+package fsm
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/ring/slot"
+)
+
+// sweepKeys bounds the keys that one call of Sweep looks at.
+const sweepKeys = 50_000
+
+// slotRange has the slots from first up to, but without, end.
+type slotRange struct{ first, end uint16 }
+
+var allSlots = slotRange{0, slot.Count}
+
+func (r slotRange) has(slot uint16) bool { return r.first <= slot && slot < r.end }
+
+func (r slotRange) owns(key Key) bool { return r == allSlots || r.has(slot.Of(key.Namespace, key.ID)) }
+
+// narrow makes the shard ignore the records of all other slots, in a time that does not depend on their number. The caller holds
+// the locks writing and mu, and the last checkpoint has every record. The next one makes the change durable.
+func (s *Shard) narrow(slots slotRange) {
+	rs := s.records
+	if len(rs.changed) > 0 {
+		panic("a shard is narrowed although its store lacks records")
+	}
+	rs.dropCache()
+	rs.forgetExpiring()
+	rs.narrow(slots)
+	rs.sweepFrom = string([]byte{classKind})
+	rs.writes++
+	s.recount()
+	s.headIsStale = true
+}
+
+// Sweep deletes some of the keys that a split has left in the store, and reports whether more may be left. They only take space.
+func (s *Shard) Sweep() (more bool, err error) {
+	if more, err = s.prepareSweep(); !more || err != nil {
+		return more, err
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.mu.RLock()
+	rs, c, waits := s.records, s.records.contents, s.headIsStale || s.unfinished != nil
+	s.mu.RUnlock()
+	if c.sweepFrom == "" || waits {
+		return waits, nil
+	}
+	from, looked := []byte(c.sweepFrom), 0
+	var batch kv.Batch
+	c.sweepFrom = ""
+	err = rs.store.Scan(from, []byte{0xff}, false, func(encoded, _ []byte) bool {
+		if looked++; looked > sweepKeys {
+			c.sweepFrom = string(encoded)
+			return false
+		}
+		if key, ok := identifierIn(encoded); ok && !c.slots.owns(key) || encoded[0] == classKind && c.classes[binary.BigEndian.Uint32(encoded[1:])] == nil {
+			batch.Pairs = append(batch.Pairs, kv.Pair{Key: bytes.Clone(encoded)})
+		}
+		return true
+	})
+	if err != nil {
+		s.fail(err)
+		return true, s.Err()
+	}
+	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(contentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
+	batch.Pairs = slices.Insert(batch.Pairs, at, c.pair())
+	if err := rs.store.Write(batch); err != nil {
+		return true, fmt.Errorf("delete the instances of other shards: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rs.sweepFrom = c.sweepFrom
+	return c.sweepFrom != "", nil
+}
+
+// prepareSweep reports whether there is something to sweep. Nothing may be deleted before a checkpoint has the narrowed shard.
+func (s *Shard) prepareSweep() (needed bool, err error) {
+	s.mu.RLock()
+	needed, stale := s.records.sweepFrom != "", s.headIsStale || s.unfinished != nil
+	s.mu.RUnlock()
+	if needed && stale {
+		_, err = s.Checkpoint()
+	}
+	return needed, err
+}

@@ -1,0 +1,79 @@
+package fsm
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/spexio/spex/internal/kv"
+)
+
+// recordsView has the records of one moment: those of a view of the store, and over them the changed ones.
+type recordsView struct {
+	contents
+	stored  kv.View
+	changed []packedRecord
+	fail    func(error)
+
+	sorting, closing sync.Once
+}
+
+// packedRecord is the record of an identifier. packed is empty if there is none.
+type packedRecord struct {
+	key    Key
+	packed string
+}
+
+// pin returns a view that later changes do not affect. The caller holds the lock for writing.
+func (rs *records) pin() (*recordsView, error) {
+	stored, err := rs.store.Pin()
+	if err != nil {
+		return nil, err
+	}
+	v := &recordsView{contents: rs.contents, stored: stored, changed: make([]packedRecord, len(rs.changed)), fail: rs.fail}
+	for i, c := range rs.changed {
+		v.changed[i] = packedRecord{c.key, rs.packedForm(c)}
+	}
+	return v, nil
+}
+
+func (v *recordsView) release() { v.closing.Do(func() { _ = v.stored.Close() }) }
+
+// each calls visit for each record in the order of the keys, until visit returns an error. A nil view has no records.
+func (v *recordsView) each(visit func(*record) error) error {
+	if v == nil {
+		return nil
+	}
+	v.sorting.Do(func() { slices.SortFunc(v.changed, func(a, b packedRecord) int { return a.key.Compare(b.key) }) })
+	p, changed := packer{names: &sharedNames{}}, v.changed
+	var stopped error
+	emit := func(next packedRecord) {
+		if stopped != nil || next.packed == "" {
+			return
+		}
+		var r *record
+		if r, stopped = p.unpack(next.key, next.packed); stopped != nil {
+			v.fail(stopped)
+			return
+		}
+		stopped = visit(r)
+	}
+	err := v.scanRecords(v.stored, []byte{recordKind}, []byte{recordKind + 1}, func(key Key, value []byte) bool {
+		overridden := false
+		for ; len(changed) > 0 && changed[0].key.Compare(key) <= 0; changed = changed[1:] {
+			emit(changed[0])
+			overridden = changed[0].key == key
+		}
+		if !overridden {
+			emit(packedRecord{key, storedRecordOf(value).packed})
+		}
+		return stopped == nil
+	})
+	if err != nil {
+		v.fail(err)
+		return err
+	}
+	for _, next := range changed {
+		emit(next)
+	}
+	return stopped
+}
