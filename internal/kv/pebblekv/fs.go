@@ -1,8 +1,10 @@
 package pebblekv
 
 import (
+	"bufio"
 	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -97,7 +99,7 @@ func (g *guardedFS) Create(name string, category vfs.DiskWriteCategory) (f vfs.F
 	case manifest:
 		return &manifestFile{File: f, fs: g, name: g.PathBase(name)}, nil
 	case strings.HasSuffix(name, tableSuffix):
-		return tableFile{f, g}, nil
+		return newTableFile(f, g.health), nil
 	}
 	return f, nil
 }
@@ -151,16 +153,47 @@ func (f *manifestFile) Write(p []byte) (written int, err error) {
 	return written, err
 }
 
+// tableFile is a table that is being written. It collects blocks: Pebble would make a system call for each, which takes a
+// fifth of the time of a compaction.
 type tableFile struct {
 	vfs.File
-	fs *guardedFS
+	*health
+	buffer *bufio.Writer
 }
 
-func (f tableFile) Write(p []byte) (int, error) {
-	if f.fs.open.Err() != nil {
+var tableBuffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 128<<10) }}
+
+func newTableFile(f vfs.File, h *health) *tableFile {
+	buffer := tableBuffers.Get().(*bufio.Writer)
+	buffer.Reset(f)
+	return &tableFile{f, h, buffer}
+}
+
+func (f *tableFile) Write(p []byte) (int, error) {
+	if f.open.Err() != nil {
 		return 0, kv.ErrClosed
 	}
-	return f.File.Write(p)
+	return f.buffer.Write(p)
+}
+
+func (f *tableFile) Sync() error     { return errors.Join(f.buffer.Flush(), f.File.Sync()) }
+func (f *tableFile) SyncData() error { return errors.Join(f.buffer.Flush(), f.File.SyncData()) }
+
+func (f *tableFile) SyncTo(length int64) (fullSync bool, err error) {
+	if err := f.buffer.Flush(); err != nil {
+		return false, err
+	}
+	return f.File.SyncTo(length)
+}
+
+func (f *tableFile) Close() (err error) {
+	if f.buffer != nil {
+		err = f.buffer.Flush()
+		f.buffer.Reset(nil)
+		tableBuffers.Put(f.buffer)
+		f.buffer = nil
+	}
+	return errors.Join(err, f.File.Close())
 }
 
 type emptyFile struct{ vfs.File }

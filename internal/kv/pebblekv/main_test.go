@@ -1,6 +1,7 @@
 package pebblekv
 
 import (
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -84,11 +85,11 @@ func expect(t testing.TB, r kv.Reader, want content) {
 
 // noise returns text that compression leaves as it is.
 func noise(r *rand.Rand, n int) string {
-	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(r.Uint32())
+	b := make([]byte, n+8)
+	for i := 0; i < n; i += 8 {
+		binary.LittleEndian.PutUint64(b[i:], r.Uint64())
 	}
-	return string(b)
+	return string(b[:n])
 }
 
 // overlapping is a batch whose table overlaps those of all others.

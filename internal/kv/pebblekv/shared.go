@@ -115,8 +115,9 @@ func (sh *Shared) options() *pebble.Options {
 		// Small tables have small filters, which matters once the filters no longer fit into the cache.
 		TargetFileSizes: [7]int64{4 << 20, 8 << 20, 16 << 20, 32 << 20, 32 << 20, 32 << 20, 32 << 20},
 	}
-	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10) // the other levels inherit it
-	o.Experimental.ReadSamplingMultiplier = -1        // reads start no compactions
+	// The other levels inherit this.
+	o.Levels[0] = pebble.LevelOptions{BlockSize: 8 << 10, IndexBlockSize: 16 << 10, FilterPolicy: bloom.FilterPolicy(10)}
+	o.Experimental.ReadSamplingMultiplier = -1 // reads start no compactions
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	// A compaction ends its table with the kind, so that a busy index does not drag records along.
 	o.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
