@@ -258,11 +258,11 @@ func due0(due []Due) []*statev1.Command {
 	return []*statev1.Command{due[0].Command()}
 }
 
-// compareDeadlines compares the index of both copies with the reference.
+// compareDeadlines compares the index of all copies with the reference.
 func (w *world) compareDeadlines() {
 	for _, now := range []time.Time{w.s.Time(), w.now.Add(time.Hour), time.Unix(0, math.MaxInt64)} {
 		want := w.ref.refDue(now.UnixNano())
-		for _, s := range []*Shard{w.s, w.twin} {
+		for _, s := range append(w.cached.shards(), w.s, w.twin) {
 			got, next := s.Due(now, 1<<20)
 			slices.SortFunc(got, compareDue)
 			if !slices.Equal(got, want) {

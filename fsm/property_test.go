@@ -18,7 +18,8 @@ import (
 )
 
 // TestShardProperty applies random entries to two copies, one of which is replaced by its restored snapshot at
-// random points. It compares every answer and every instance with the reference.
+// random points, and to three that keep 0, 1 and all records in their caches. It compares every answer and every
+// instance with the reference.
 func TestShardProperty(t *testing.T) {
 	long.Checks(t, 30)
 	rapid.Check(t, func(rt *rapid.T) {
@@ -31,22 +32,24 @@ func TestShardProperty(t *testing.T) {
 
 type world struct {
 	*rapid.T
-	t     *testing.T
-	s     *Shard
-	twin  *Shard
-	ref   *reference
-	index uint64
-	now   time.Time
-	sent  []*statev1.Command
-	specs []SpecKey
-	ids   int
+	t    *testing.T
+	s    *Shard
+	twin *Shard
+	ref  *reference
+	// cached has the copies that take checkpoints, and crash.
+	cached cachedCopies
+	index  uint64
+	now    time.Time
+	sent   []*statev1.Command
+	specs  []SpecKey
+	ids    int
 	// acked is the id up to which the outbox was acknowledged; handed has the learned transitions up to there.
 	acked  uint64
 	handed map[SpecKey]map[model.Transition]bool
 }
 
 func newWorld(t *testing.T, rt *rapid.T) *world {
-	w := &world{T: rt, t: t, s: NewShard(), twin: NewShard(), now: base, handed: map[SpecKey]map[model.Transition]bool{}}
+	w := &world{T: rt, t: t, s: NewShard(), twin: NewShard(), cached: newCachedCopies(t, rt), now: base, handed: map[SpecKey]map[model.Transition]bool{}}
 	w.ref = newReference(func(format string, args ...any) { rt.Fatalf("entry %d: %s", w.index, fmt.Sprintf(format, args...)) })
 	for n, namespace := range []string{"a", "b"} {
 		for i, name := range []string{"order", "loop"} {
@@ -72,6 +75,7 @@ func (w *world) entry(cmds ...*statev1.Command) []Result {
 	if err != nil || errAgain != nil {
 		w.Fatalf("entry %d: %v, %v", w.index, err, errAgain)
 	}
+	w.cached.apply(w.index, data, results, hash(w.t, w.s))
 	w.ref.begin(w.index, w.now)
 	for i, res := range results {
 		if got := describe(again[i]); got != describe(res) {

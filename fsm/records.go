@@ -18,6 +18,23 @@ const (
 	cachedBytes = 360
 )
 
+// bounds limit the memory and the work for the indexes. They change no result. Tests lower them.
+type bounds struct {
+	// classes bounds the classes of a shard, for when a program puts ids into the names of its states. Beyond it, new states share
+	// the lumped classes of their specification.
+	classes int
+	// expiries is how many tombstones an expiryQueue reads at a time.
+	expiries int
+	// walked and fetched bound the records that a search reads in vain: one after the other, and one by one.
+	walked, fetched int
+	// few is the number of instances up to which it is cheaper to read all their keys in an index than to walk.
+	few int
+	// swept bounds the keys that one call of Sweep looks at.
+	swept int
+}
+
+var usualBounds = bounds{classes: 4096, expiries: 512, walked: 5_000, fetched: 256, few: 20_000, swept: 50_000}
+
 // cached is what the cache knows of an identifier. If open is nil and packed is empty, it knows that there is no record.
 type cached struct {
 	// soonest is no later than the deadlines of the instance. Like summary, it is set while changed is.
@@ -59,8 +76,7 @@ type records struct {
 	// changedSize the part of the changed ones, and openSize what the open ones take in addition.
 	limit, size, changedSize, openSize int
 	count                              int
-	// maxClasses is the constant of that name, except in tests.
-	maxClasses int
+	bounds                             bounds
 	// expiring has the tombstones whose requests have times, and the others.
 	expiring [2]expiryQueue
 	// writes counts the checkpoints that have ended.
@@ -68,7 +84,7 @@ type records struct {
 }
 
 func newRecords(store kv.Store, limit int, fail func(error)) *records {
-	rs := &records{store: store, limit: limit, maxClasses: maxClasses, fail: fail, cache: map[Key]*cached{}, contents: contents{slots: allSlots, nextClass: 1}}
+	rs := &records{store: store, limit: limit, bounds: usualBounds, fail: fail, cache: map[Key]*cached{}, contents: contents{slots: allSlots, nextClass: 1}}
 	rs.names = &sharedNames{}
 	rs.forgetExpiring()
 	return rs

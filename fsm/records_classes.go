@@ -26,7 +26,7 @@ const (
 	hasTimeout
 	hasRuleDeadline
 	hasPruneDeadline
-	// isLumped marks a class that has the instances of many states; see maxClasses.
+	// isLumped marks a class that has the instances of many states; see bounds.
 	isLumped
 )
 
@@ -83,10 +83,6 @@ func (p *specState) summarize(r *record) (s summary, soonest int64) {
 	}
 	return s, soonest
 }
-
-// maxClasses bounds the classes of a shard, and so its memory and the work of a list, when a program puts ids into the names of
-// its states. Beyond it, new states share the lumped classes of their specification.
-const maxClasses = 4096
 
 // class is a set of stored records that lists and timers treat alike. It has a part of each index to itself. The numbers of
 // classes belong to one replica, and are never used again. A class is immutable, apart from floors.

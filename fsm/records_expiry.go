@@ -7,9 +7,6 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// expiriesAhead is how many tombstones a queue reads at a time.
-const expiriesAhead = 512
-
 // expiryQueue has the beginning of the index of tombstones in memory, since every log entry looks at the first. It may also have
 // obsolete places, whose identifier was deleted again or has an instance again.
 type expiryQueue struct {
@@ -34,7 +31,7 @@ func (rs *records) expires(e expiry) {
 	if !q.complete && q.horizon.less(e) {
 		return
 	}
-	if q.near.Set(e); q.near.Len() > 2*expiriesAhead {
+	if q.near.Set(e); q.near.Len() > 2*rs.bounds.expiries {
 		q.near.PopMax()
 		q.horizon, _ = q.near.Max()
 		q.complete = false
@@ -54,7 +51,7 @@ func (rs *records) firstExpiry(untimed bool) (expiry, bool) {
 }
 
 func (rs *records) readAhead(q *expiryQueue) error {
-	next, untimed := best[expiry]{limit: expiriesAhead, compare: expiry.compare}, q.horizon.untimed
+	next, untimed := best[expiry]{limit: rs.bounds.expiries, compare: expiry.compare}, q.horizon.untimed
 	if len(rs.classes) > 0 {
 		after, end := append(appendExpiryKey(nil, q.horizon), 0), []byte{expiryKind, byte(flagIf(untimed, 1)) + 1}
 		err := rs.store.Scan(after, end, false, func(encoded, _ []byte) bool {

@@ -14,11 +14,6 @@ import (
 const (
 	// maxFound bounds the instances that one search returns, so that it delays Apply only briefly.
 	maxFound = 20_000
-	// maxWalked and maxFetched bound the records that a search reads one after the other, and one by one, in vain.
-	maxWalked  = 5_000
-	maxFetched = 256
-	// fewSelected is the number of instances up to which it is cheaper to read all their keys in an index than to walk.
-	fewSelected = 20_000
 	// unlockedReads is how often a search reads the store without the lock. It must read again if a checkpoint has ended meanwhile.
 	unlockedReads = 2
 )
@@ -140,7 +135,7 @@ func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
 func (s *Shard) searchStore(q *search) (*storeSearch, error) {
 	for reads := 0; ; reads++ {
 		rs, writes := s.records, s.records.writes
-		x := &storeSearch{search: q, contents: rs.contents, store: rs.store, selected: map[uint32]*class{}}
+		x := &storeSearch{search: q, contents: rs.contents, store: rs.store, bounds: rs.bounds, selected: map[uint32]*class{}}
 		for number, c := range rs.classes {
 			if x.all += c.count; s.selects(q, &c.classKey) {
 				x.selected[number], x.some = c, x.some+c.count
@@ -162,6 +157,7 @@ type storeSearch struct {
 	*search
 	contents
 	store    kv.Reader
+	bounds   bounds
 	selected map[uint32]*class
 	// some counts the records of the selected classes, all those of all.
 	some, all int
@@ -180,7 +176,7 @@ func (x *storeSearch) run() (err error) {
 		return nil
 	}
 	many := x.some > x.all/4
-	if x.order != byLastStep && (many || x.some > fewSelected) {
+	if x.order != byLastStep && (many || x.some > x.bounds.few) {
 		walk := x.walkIDs
 		if x.order == byCreation {
 			walk = x.walkCreations
@@ -210,7 +206,7 @@ func (x *storeSearch) walkIDs() error {
 	walked := 0
 	from, to := appendRecordKey(nil, Key{x.namespace, x.after.id}), beyond(appendRecordKey(nil, Key{Namespace: x.namespace}))
 	return x.scanRecords(x.store, from, to, func(key Key, value []byte) bool {
-		if x.more = len(x.hits) > x.limit || walked-len(x.hits) == maxWalked; x.more {
+		if x.more = len(x.hits) > x.limit || walked-len(x.hits) == x.bounds.walked; x.more {
 			return false
 		}
 		if class, _ := binary.Uvarint(value); x.selected[uint32(class)] != nil {
@@ -224,7 +220,7 @@ func (x *storeSearch) walkIDs() error {
 func (x *storeSearch) walkCreations() error {
 	first := best[rank]{limit: x.limit + 1, compare: rank.compare}
 	if x.some < x.all {
-		first.limit += maxFetched
+		first.limit += x.bounds.fetched
 	}
 	from, to := x.span(byCreation)
 	err := x.scanIndex(x.store, timeIndex{kind: createdKind, namespace: x.namespace}, from, to, true, func(in *indexed) bool {

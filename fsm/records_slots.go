@@ -10,9 +10,6 @@ import (
 	"github.com/spexio/spex/ring/slot"
 )
 
-// sweepKeys bounds the keys that one call of Sweep looks at.
-const sweepKeys = 50_000
-
 // slotRange has the slots from first up to, but without, end.
 type slotRange struct{ first, end uint16 }
 
@@ -55,7 +52,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 	var batch kv.Batch
 	c.sweepFrom = ""
 	err = rs.store.Scan(from, []byte{0xff}, false, func(encoded, _ []byte) bool {
-		if looked++; looked > sweepKeys {
+		if looked++; looked > rs.bounds.swept {
 			c.sweepFrom = string(encoded)
 			return false
 		}

@@ -153,7 +153,7 @@ func (w *writeBack) tally(class uint32) *classTally {
 
 func (w *writeBack) classOf(key classKey) uint32 {
 	number, ok := w.numbers[key]
-	if !ok && len(w.numbers) >= w.from.maxClasses && key.traits.has(isLive) {
+	if !ok && len(w.numbers) >= w.from.bounds.classes && key.traits.has(isLive) {
 		key.state, key.traits = "", key.traits|isLumped
 		number, ok = w.numbers[key]
 	}

@@ -88,7 +88,7 @@ func (s *Shard) clear() {
 	s.reset()
 	old := s.records
 	s.records = newRecords(old.store, old.limit, old.fail)
-	s.records.obsolete = true
+	s.records.obsolete, s.records.bounds = true, old.bounds
 	s.applied, s.now, s.ledTerm, s.stage, s.reports = applied, now, term, uploads, log
 }
 

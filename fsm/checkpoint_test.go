@@ -1,0 +1,276 @@
+package fsm
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"math"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+var errDisk = errors.New("the disk has failed")
+
+// faultyStore is a store in memory whose calls fail on request.
+type faultyStore struct {
+	*kv.Memory
+	// A write fails if writesFail is set, after it has taken effect if writesLand is set too.
+	readsFail, writesFail, writesLand bool
+	// read counts the keys that were read.
+	read int
+	// afterScan is called once.
+	afterScan func()
+}
+
+func (f *faultyStore) Get(keys [][]byte, found func(int, []byte)) error {
+	if f.read += len(keys); f.readsFail {
+		return errDisk
+	}
+	return f.Memory.Get(keys, found)
+}
+
+func (f *faultyStore) Scan(from, to []byte, backward bool, visit func(key, value []byte) bool) error {
+	if f.readsFail {
+		return errDisk
+	}
+	err := f.Memory.Scan(from, to, backward, func(key, value []byte) bool { f.read++; return visit(key, value) })
+	if then := f.afterScan; then != nil {
+		f.afterScan = nil
+		then()
+	}
+	return err
+}
+
+func (f *faultyStore) Write(b kv.Batch) error {
+	if !f.writesFail {
+		return f.Memory.Write(b)
+	}
+	if f.writesLand {
+		return errors.Join(errDisk, f.Memory.Write(b))
+	}
+	return errDisk
+}
+
+func (f *faultyStore) Pin() (kv.View, error) {
+	clone, err := f.Clone()
+	return &faultyStore{Memory: clone, readsFail: f.readsFail}, err
+}
+
+// tinyBounds let a few records reach what takes thousands otherwise.
+var tinyBounds = bounds{classes: 5, expiries: 1, walked: 3, fetched: 2, few: 2, swept: 7}
+
+func mustOpen(t testing.TB, store kv.Store, cacheBytes int64) *Shard {
+	t.Helper()
+	s, err := OpenShard(store, cacheBytes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func mustCheckpoint(t testing.TB, s *Shard) {
+	t.Helper()
+	if index, err := s.Checkpoint(); err != nil || index != s.Applied() || s.Unwritten() != 0 {
+		t.Fatalf("the checkpoint is at %d of %d, and has left %d bytes: %v", index, s.Applied(), s.Unwritten(), err)
+	}
+}
+
+// cachedCopy is a shard with a store, and with the log that it needs after a crash.
+type cachedCopy struct {
+	*Shard
+	store      *faultyStore
+	cacheBytes int64
+}
+
+type loggedEntry struct {
+	index uint64
+	data  []byte
+}
+
+// cachedCopies follow another shard with room for no record, one, and all.
+type cachedCopies struct {
+	t      *testing.T
+	rt     *rapid.T
+	copies []*cachedCopy
+	log    []loggedEntry
+}
+
+func newCachedCopies(t *testing.T, rt *rapid.T) cachedCopies {
+	c := cachedCopies{t: t, rt: rt}
+	for _, size := range []int64{0, 1000, math.MaxInt32} {
+		one := &cachedCopy{store: &faultyStore{Memory: kv.NewMemory()}, cacheBytes: size}
+		c.reopen(one)
+		c.copies = append(c.copies, one)
+	}
+	return c
+}
+
+func (c *cachedCopies) shards() (list []*Shard) {
+	for _, one := range c.copies {
+		list = append(list, one.Shard)
+	}
+	return list
+}
+
+// reopen forgets what a copy has in memory, and applies the log after its checkpoint.
+func (c *cachedCopies) reopen(one *cachedCopy) {
+	one.Shard = mustOpen(c.t, one.store, one.cacheBytes)
+	one.records.bounds = tinyBounds
+	for _, e := range c.log {
+		if e.index <= one.Applied() {
+			continue
+		}
+		if _, err := one.ApplyUnread(e.index, e.data); err != nil {
+			c.rt.Fatal(err)
+		}
+	}
+}
+
+// apply applies an entry, and then perhaps takes a checkpoint, fails to, or crashes. After a failed checkpoint a shard is as it is
+// during one.
+func (c *cachedCopies) apply(index uint64, data []byte, want []Result, wantHash [sha256.Size]byte) {
+	c.log = append(c.log, loggedEntry{index, data})
+	for _, one := range c.copies {
+		got, err := one.Apply(index, data)
+		if err != nil {
+			c.rt.Fatalf("entry %d: %v", index, err)
+		}
+		for i := range want {
+			if describe(got[i]) != describe(want[i]) {
+				c.rt.Fatalf("entry %d, command %d, cache of %d bytes: got %s, want %s", index, i, one.cacheBytes, describe(got[i]), describe(want[i]))
+			}
+		}
+		switch event := rapid.IntRange(0, 7).Draw(c.rt, "storage"); event {
+		case 0, 1, 2:
+			mustCheckpoint(c.t, one.Shard)
+			if one.CachedBytes() > one.cacheBytes {
+				c.rt.Fatalf("a cache of %d bytes has %d", one.cacheBytes, one.CachedBytes())
+			}
+		case 3, 4:
+			one.store.writesFail, one.store.writesLand = true, event == 3
+			if _, err := one.Checkpoint(); !errors.Is(err, errDisk) {
+				c.rt.Fatalf("a checkpoint that cannot be written returns %v", err)
+			}
+			one.store.writesFail = false
+		case 5:
+			c.reopen(one)
+		}
+		if hash(c.t, one.Shard) != wantHash {
+			c.rt.Fatalf("entry %d: with a cache of %d bytes the state is another", index, one.cacheBytes)
+		}
+	}
+}
+
+// storedOrders returns a shard without a cache whose store has orders that will time out, and a tombstone.
+func storedOrders(t *testing.T, n int) (*log, *Shard, *faultyStore) {
+	store := &faultyStore{Memory: kv.NewMemory()}
+	l, _ := newShardLog(t)
+	s := mustOpen(t, store, 0)
+	l.m = s
+	def := order()
+	withDeadlines(def, 2)
+	l.do(installCommand(orderKey, inline(t, content(def, model.Init("new"), payStep)), sealed, 1))
+	for i := range n {
+		l.now = l.now.Add(time.Second)
+		l.do(initCommand(Key{"default", numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	}
+	l.do(deleteCommand(Key{"default", "gone"}, &statev1.DeleteInstance{RequestId: "delete"}))
+	mustCheckpoint(t, s)
+	return l, s, store
+}
+
+func TestAFailedReadNeverMeansAbsent(t *testing.T) {
+	key := Key{"default", "k0"}
+	for name, read := range map[string]func(*log, *Shard){
+		"init": func(l *log, s *Shard) {
+			if res, err := s.Apply(l.index+1, encode(t, l.now, initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))); err == nil {
+				t.Errorf("an instance that cannot be read began again: %+v", res)
+			}
+		},
+		"instance":  func(_ *log, s *Shard) { s.Instance(key) },
+		"answer":    func(_ *log, s *Shard) { s.Answer(StepRef{Key: key}) },
+		"list":      func(_ *log, s *Shard) { s.List("default", "", "", "", 10) },
+		"latest":    func(_ *log, s *Shard) { s.Latest("default", "", "", Only{}, Place{}, 10) },
+		"deadlines": func(l *log, s *Shard) { s.Due(l.now.Add(100*time.Hour), 10) },
+		"hash": func(_ *log, s *Shard) {
+			if _, _, err := s.StateHash(); err == nil {
+				t.Error("a state that cannot be read has a hash")
+			}
+		},
+	} {
+		l, s, store := storedOrders(t, 2)
+		store.readsFail = true
+		read(l, s)
+		store.readsFail = false
+		_, applying := s.Apply(l.index+2, encode(t, l.now))
+		_, writing := s.Checkpoint()
+		_, copying := s.Snapshot().WriteTo(io.Discard)
+		for _, err := range []error{s.Err(), applying, writing, copying} {
+			if !errors.Is(err, errDisk) {
+				t.Errorf("after %s has failed to read: %v", name, err)
+			}
+		}
+	}
+}
+
+func TestARestoreKeepsTheOldStateUntilItIsComplete(t *testing.T) {
+	_, from, _ := storedOrders(t, 5)
+	_, s, _ := storedOrders(t, 2)
+	data, before, pinned := dump(t, from), dump(t, s), s.Snapshot()
+	defer pinned.Release()
+	if err := s.Restore(bytes.NewReader(data[:len(data)-1])); !errors.Is(err, ErrSnapshot) || !bytes.Equal(dump(t, s), before) {
+		t.Fatalf("a snapshot that was cut off: %v", err)
+	}
+	if err := s.Restore(bytes.NewReader(data)); err != nil || s.Checkpointed() != from.Applied() || !bytes.Equal(dump(t, mustOpen(t, s.Store(), 0)), data) {
+		t.Fatalf("after a restore the checkpoint is at %d: %v", s.Checkpointed(), err)
+	}
+	var old bytes.Buffer
+	if _, err := pinned.WriteTo(&old); err != nil || !bytes.Equal(old.Bytes(), before) {
+		t.Errorf("the restore has changed an earlier snapshot: %v", err)
+	}
+}
+
+// The work for a list, the timers, the counts and a restart does not grow with the instances, and none of them fills the cache.
+func TestIndexesSpareReads(t *testing.T) {
+	l, s, store := storedOrders(t, 400)
+	l.do(stepCommand(Key{"default", "k77"}, "pay", "paid", &statev1.Step{}))
+	l.do(stepCommand(Key{"default", "k88"}, "steal", "lost", &statev1.Step{}))
+	for _, c := range s.Cases(StepRef{}, 1) {
+		l.do(verdictCommand(c.Ref, judgementOf(c, not)))
+	}
+	mustCheckpoint(t, s)
+	s.SetCacheBytes(1 << 20)
+	found := func(list []Candidate, _ any, _ bool) int { return len(list) }
+	for name, read := range map[string]func() int{
+		"state":     func() int { return found(s.Scan("default", "order", "paid", "", 50)) },
+		"deviation": func() int { return found(s.Search("default", "", "", "", Only{OffModel: true}, 50)) },
+		"age":       func() int { return found(s.Latest("default", "", "", Only{Until: base.Add(time.Second)}, Place{}, 50)) },
+		"newest":    func() int { return found(s.Latest("default", "", "", Only{Created: true}, Place{}, 1)) },
+		"counts":    func() int { return s.CountStates("default", "order")[2].Instances },
+		"restart":   func() int { return mustOpen(t, store, 0).Stats().Instances - 399 },
+		"deadlines": func() int { due, _ := s.Due(base.Add(14*time.Hour+2*time.Second), 50); return len(due) },
+	} {
+		store.read = 0
+		if n := read(); n != 1 || s.CachedBytes() != 0 || store.read > 20+usualBounds.fetched*int(2*flagIf(name == "newest", 1)) {
+			t.Errorf("%s: found %d by reading %d keys, and cached %d bytes", name, n, store.read, s.CachedBytes())
+		}
+	}
+}
+
+// A search reads the store without the lock. A record that a checkpoint writes meanwhile is then in neither what it has read, nor
+// among the changed ones.
+func TestASearchSeesWhatACheckpointWritesMeanwhile(t *testing.T) {
+	l, s, store := storedOrders(t, 2)
+	l.do(initCommand(Key{"default", "new"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	store.afterScan = func() { mustCheckpoint(t, s) }
+	if list, _, more := s.List("default", "", "", "", 10); len(list) != 3 || more || store.afterScan != nil {
+		t.Errorf("found %d instances", len(list))
+	}
+}
