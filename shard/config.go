@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -139,7 +140,10 @@ type Config struct {
 	// Failover detects a lost leader before Raft's own timers do. If Failover is nil,
 	// only Raft's timers detect it.
 	Failover Failover
-	Timing   Timing
+	// Room asks another node how many bytes are free on its disk, before a group with Stores.State sends it a snapshot.
+	// ok is false if the node does not answer, or does not run the group. If Room is nil, the group does not ask.
+	Room   func(ctx context.Context, nodeID string) (free uint64, ok bool)
+	Timing Timing
 	// Logger receives the group's log lines, with the group's number in the attribute
 	// group. The default discards them.
 	Logger *slog.Logger
@@ -182,6 +186,7 @@ type Config struct {
 	// eight times SnapshotBytes. A restart reads a snapshot about four times as fast as
 	// it applies log of the same size. So a restart spends at most half of its time on
 	// the log, and the bytes written for snapshots stay in proportion to the log.
+	// Groups that store markers take snapshots sooner if the host has much log (see replay).
 	// TrailingBytes is how much log is kept although a snapshot covers it. The defaults
 	// are DefaultSnapshotBytes and DefaultTrailingBytes.
 	SnapshotBytes int64

@@ -57,12 +57,12 @@ func (g *Group) hasSnapshot(index uint64) bool {
 }
 
 // quietAboutCuts drops the error that a leader logs before it sends a snapshot in place of entries that it has cut. An
-// entry that is missing through damage has another error.
+// entry that is missing through damage has another error. It also drops the errors about a copy that only begins anew.
 type quietAboutCuts struct{ hclog.Logger }
 
 // Error implements hclog.Logger.
 func (l quietAboutCuts) Error(msg string, args ...any) {
-	if msg != "failed to get log" || !slices.Contains(args, any(raft.ErrLogNotFound)) {
+	if (msg != "failed to get log" || !slices.Contains(args, any(raft.ErrLogNotFound))) && !slices.Contains(args, any(errCopyAgain)) {
 		l.Logger.Error(msg, args...)
 	}
 }

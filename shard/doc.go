@@ -21,6 +21,12 @@
 // applies no later entry, the group takes no snapshot and shuts Raft down, and the
 // process lives on (halt.go).
 //
+// The machine of a shard keeps its state on disk (Stores.State, state.go). It takes checkpoints by
+// itself, so it may be ahead of Raft's snapshot, and the group skips the entries that it has. Its
+// snapshots are markers: a few bytes that are stored after a checkpoint is durable, and only then
+// does Raft cut the log. A follower that is too far behind gets the present state in place of the
+// marker (copy.go), and the leader keeps the log after it meanwhile (hold.go).
+//
 // Raft has states that it leaves only when the group is closed and opened again. The
 // group detects and reports them (stuck.go).
 //

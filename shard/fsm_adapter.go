@@ -32,23 +32,33 @@ type response struct {
 // Apply, Snapshot and Restore from one goroutine. All other methods are safe for
 // concurrent use.
 type fsmAdapter struct {
-	machine   Machine
-	logger    *slog.Logger
-	onApply   func(uint64, []byte, []fsm.Result)
-	onRestore func(uint64)
+	machine Machine
+	// state is nil for a machine that is all in memory.
+	state      DiskState
+	snapshots  raft.SnapshotStore
+	stall      *stall
+	activities *activities
+	logger     *slog.Logger
+	onApply    func(uint64, []byte, []fsm.Result)
+	onRestore  func(uint64)
 	// snapshotBytes is Config.SnapshotBytes.
 	snapshotBytes int64
 	// due is set when a snapshot is due.
 	due signal.Wake
 	// halted is closed when the machine has failed.
 	halted chan struct{}
-	// ending is closed when the group ends. After that no snapshot is written.
-	ending chan struct{}
+	// ctx ends when the group ends. After that no snapshot is written.
+	ctx    context.Context
+	cancel context.CancelFunc
 	turns  *snapshotTurns
 	stuck  *stuck
 
 	// awaited has the data of the entries that this node has proposed and whose results it waits for.
 	awaited sync.Map
+
+	// handing is held while Raft hands over an entry or a snapshot. It guards at, and applied does not change without it.
+	handing sync.Mutex
+	at      position
 
 	mu sync.Mutex // guards the fields below
 	// applied is the index of the last entry that the machine applied. seen is the index
@@ -64,6 +74,11 @@ type fsmAdapter struct {
 	// bytes and entries count the applied log since the last snapshot.
 	bytes   int64
 	entries uint64
+	// entryBytes is the mean size of the entries that were last applied.
+	entryBytes int64
+	// demanded is set if a snapshot is due however little log was applied. full is set if the newest snapshot of a
+	// machine with a DiskState is not a marker.
+	demanded, full bool
 	// restores counts the snapshots that were restored.
 	restores int
 	// snapshotSize is the size of the last snapshot in bytes, written or restored.
@@ -78,8 +93,13 @@ type fsmAdapter struct {
 }
 
 func newFSMAdapter(cfg Config) *fsmAdapter {
+	ctx, cancel := context.WithCancel(context.Background())
 	return &fsmAdapter{
 		machine:       cfg.Machine,
+		state:         cfg.Stores.State,
+		snapshots:     cfg.Stores.Snapshots,
+		stall:         newStall(),
+		activities:    &activities{logger: cfg.Logger},
 		logger:        cfg.Logger,
 		onApply:       cfg.OnApply,
 		onRestore:     cfg.OnRestore,
@@ -87,7 +107,8 @@ func newFSMAdapter(cfg Config) *fsmAdapter {
 		turns:         cfg.turns,
 		due:           signal.NewWake(),
 		halted:        make(chan struct{}),
-		ending:        make(chan struct{}),
+		ctx:           ctx,
+		cancel:        cancel,
 		stuck:         newStuck(cfg),
 		applied:       cfg.Machine.Applied(),
 		seen:          cfg.Machine.Applied(),
@@ -100,8 +121,20 @@ func (r *fsmAdapter) Apply(log *raft.Log) any {
 	if log.Type != raft.LogCommand {
 		return response{term: log.Term}
 	}
+	if r.state != nil {
+		r.awaitRoom()
+	}
+	r.handing.Lock()
+	defer r.handing.Unlock()
+	r.at.index = log.Index
+	size, skipped := int64(len(log.Data)+entryLogOverhead), r.skips(log)
 	if err := r.haltCause(); err != nil {
 		return response{term: log.Term, err: err}
+	}
+	if skipped {
+		r.stuck.applied()
+		r.advance(r.applied, size, 0)
+		return response{term: log.Term}
 	}
 	results, err := r.applyGuarded(log)
 	if err != nil {
@@ -110,14 +143,14 @@ func (r *fsmAdapter) Apply(log *raft.Log) any {
 	}
 	r.stuck.applied()
 	if len(log.Data) == 0 { // an announcement: no reader waits for its index
-		r.StoreConfiguration(log.Index, raft.Configuration{})
+		r.see(log.Index)
 		return response{term: log.Term}
 	}
 	if r.onApply != nil {
 		r.onApply(log.Index, log.Data, results)
 	}
 	r.views.applied(r.machine, r.applied, log.Index) // only this goroutine changes r.applied
-	r.advance(log.Index, int64(len(log.Data)+entryLogOverhead))
+	r.advance(log.Index, size, len(results))
 	return response{term: log.Term, results: results}
 }
 
@@ -155,11 +188,21 @@ func (r *fsmAdapter) isAwaited(data []byte) bool {
 
 // advance records an applied entry of the given size, and wakes the callers that wait
 // for it.
-func (r *fsmAdapter) advance(index uint64, size int64) {
+func (r *fsmAdapter) advance(index uint64, size int64, commands int) {
+	marks := r.marker() != nil
+	if marks && r.ctx.Err() == nil {
+		if longest := r.turns.replay.add(r, size, commands); longest != nil {
+			longest.demandSnapshot()
+		}
+	}
 	r.mu.Lock()
-	r.applied, r.seen = index, index
+	r.applied, r.seen = index, max(r.seen, index)
 	r.bytes += size
 	r.entries++
+	r.entryBytes = r.bytes / int64(r.entries)
+	if marks && r.full { // the feature level has risen
+		r.demanded, r.full = true, false
+	}
 	due := r.snapshotDueLocked()
 	r.noteLateLocked()
 	r.advanced.Fire()
@@ -169,14 +212,30 @@ func (r *fsmAdapter) advance(index uint64, size int64) {
 	}
 }
 
+// demandSnapshot makes a snapshot due.
+func (r *fsmAdapter) demandSnapshot() {
+	r.mu.Lock()
+	r.demanded = true
+	r.mu.Unlock()
+	r.due.Set()
+}
+
 // StoreConfiguration implements raft.ConfigurationStore. The machine does not need
 // configurations. But reads need to know which entries this replica has seen, and only
 // with this method can Raft take a snapshot at the index of a configuration.
-func (r *fsmAdapter) StoreConfiguration(index uint64, _ raft.Configuration) {
+func (r *fsmAdapter) StoreConfiguration(index uint64, members raft.Configuration) {
+	r.handing.Lock()
+	defer r.handing.Unlock()
+	r.at = position{index, members, index}
+	r.see(index)
+}
+
+// see records an entry that changes nothing in the machine.
+func (r *fsmAdapter) see(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.cause == nil {
-		r.seen = index
+		r.seen = max(r.seen, index)
 		r.advanced.Fire()
 	}
 }
@@ -186,13 +245,22 @@ func (r *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	if err := r.haltCause(); err != nil {
 		return nil, fmt.Errorf("a halted group takes no snapshot: %w", err)
 	}
-	view, err := r.pin()
-	if err != nil {
+	r.handing.Lock()
+	defer r.handing.Unlock()
+	var view fsm.Snapshot
+	if marker := r.marker(); marker != nil {
+		view = markerView{r.applied, marker}
+		r.turns.replay.forget(r)
+	} else if full, err := r.pin(); err != nil {
 		r.halt(err)
 		return nil, err
+	} else {
+		view = full
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	_, marks := view.(markerView)
+	r.full = r.state != nil && !marks
 	r.pinnedBytes, r.pinnedEntries = r.bytes, r.entries
 	return pinned{view: view, adapter: r, restores: r.restores}, nil
 }
@@ -228,11 +296,15 @@ func (r *fsmAdapter) Restore(rc io.ReadCloser) error {
 	if err := r.haltCause(); err != nil {
 		return err
 	}
-	if r.machine.Applied() > 0 {
-		defer r.turns.awaitRestore(r.ending)()
+	if r.state == nil && r.machine.Applied() > 0 {
+		defer r.turns.awaitRestore(r.ctx.Done())()
 	}
-	counted := &countingReader{r: rc}
-	if err := r.restoreGuarded(counted); err != nil {
+	r.handing.Lock()
+	defer r.handing.Unlock()
+	size, err := r.restore(rc)
+	if errors.Is(err, errEnding) {
+		return err // Raft applies nothing that follows the snapshot, and the next start restores it
+	} else if err != nil {
 		r.halt(fmt.Errorf("restore a snapshot: %w", err))
 		return r.haltCause()
 	}
@@ -245,12 +317,22 @@ func (r *fsmAdapter) Restore(rc io.ReadCloser) error {
 	r.bytes, r.entries = 0, 0
 	r.pinnedBytes, r.pinnedEntries = 0, 0
 	r.restores++
-	r.snapshotSize = counted.n
+	r.snapshotSize, r.full = size, r.state != nil && size > 0
 	r.noteLateLocked()
 	r.advanced.Fire()
 	r.mu.Unlock()
 	r.stuck.restored(applied)
 	return nil
+}
+
+// restore returns the size of the snapshot that stays on disk, 0 for a marker.
+func (r *fsmAdapter) restore(rc io.ReadCloser) (size int64, err error) {
+	if r.state != nil {
+		return r.restoreState(rc)
+	}
+	counted := &countingReader{r: rc}
+	err = r.restoreGuarded(counted)
+	return counted.n, err
 }
 
 func (r *fsmAdapter) restoreGuarded(rd io.Reader) (err error) {
@@ -291,6 +373,20 @@ func (r *fsmAdapter) appliedIndex() uint64 {
 	return r.applied
 }
 
+// seenIndex returns the index of the last entry that Raft has handed over, or that the machine has.
+func (r *fsmAdapter) seenIndex() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.seen
+}
+
+// bytesAfter estimates the size of the applied log after an index.
+func (r *fsmAdapter) bytesAfter(index uint64) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return int64(r.applied-min(index, r.applied)) * r.entryBytes
+}
+
 // sinceSnapshot returns how much log was applied since the last snapshot.
 func (r *fsmAdapter) sinceSnapshot() (bytes int64, entries uint64) {
 	r.mu.Lock()
@@ -305,7 +401,15 @@ func (r *fsmAdapter) snapshotDue() bool {
 	return r.snapshotDueLocked()
 }
 
-func (r *fsmAdapter) snapshotDueLocked() bool { return r.bytes >= r.dueBytesLocked() }
+func (r *fsmAdapter) snapshotDueLocked() bool { return r.demanded || r.bytes >= r.dueBytesLocked() }
+
+// takeDemand reports whether a snapshot was demanded, and forgets that.
+func (r *fsmAdapter) takeDemand() (demanded bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	demanded, r.demanded = r.demanded, false
+	return demanded
+}
 
 // dueBytesLocked returns how much applied log makes a snapshot due.
 func (r *fsmAdapter) dueBytesLocked() int64 {
@@ -331,7 +435,8 @@ func (r *fsmAdapter) noteClosing() {
 	defer r.mu.Unlock()
 	r.ended = true
 	r.noteLateLocked()
-	close(r.ending)
+	r.cancel()
+	r.turns.replay.forget(r)
 }
 
 // errHalted is the result of a wait for an index that the replica will not reach, because
@@ -389,7 +494,17 @@ func (p pinned) Persist(sink raft.SnapshotSink) (err error) {
 			err = fmt.Errorf("panic while writing a snapshot: %v\n%s", v, debug.Stack())
 		}
 	}()
-	size, err := p.view.WriteTo(newPacedWriter(sink, p.adapter.turns, p.adapter.ending))
+	// A full snapshot needs no checkpoint. But with one, a restart need not read it.
+	if p.adapter.state != nil {
+		if err := p.adapter.checkpoint(); err != nil {
+			return fmt.Errorf("take the checkpoint at index %d: %w", p.view.Index(), err)
+		}
+	}
+	var to io.Writer = sink
+	if _, marks := p.view.(markerView); !marks {
+		to = newPacedWriter(sink, p.adapter.turns, p.adapter.ctx.Done())
+	}
+	size, err := p.view.WriteTo(to)
 	if err != nil {
 		return fmt.Errorf("write the snapshot at index %d: %w", p.view.Index(), err)
 	}

@@ -31,6 +31,10 @@ type Group struct {
 	// Compare it with Raft's present term before use: see Leading.
 	leadTerm     atomic.Uint64
 	featureLevel atomic.Uint32
+	// leadLevel is the feature level of this node's last command Lead. Only leaderLoop uses it. raised is set when
+	// featureLevel has risen.
+	leadLevel uint32
+	raised    signal.Wake
 	// opened is when the group was opened. led counts from this moment: it is a duration
 	// and not a time, so that setting the machine's clock does not affect it.
 	opened time.Time
@@ -112,14 +116,15 @@ func Open(cfg Config) (*Group, error) {
 		return nil, fmt.Errorf("open group %d on node %s: %w", cfg.ID, cfg.NodeID, err)
 	}
 	r := newFSMAdapter(cfg)
-	stall := newStall()
+	stall := r.stall
 	votes := &ballots{wake: signal.NewWake()}
 	var trans raft.Transport = ballotTransport{newStallTransport(cfg, stall), cfg.Transport.(raft.WithPreVote), votes}
 	if back != nil {
 		trans = returningTransport{trans, cfg.Transport.(raft.WithPreVote), back}
 	}
-	node, err := raft.NewRaft(raftConfig(cfg), r, stallLog{cfg.Stores.Logs, stall}, risingTerm{&voteStable{StableStore: cfg.Stores.Stable}}, cfg.Stores.Snapshots, trans)
+	node, err := newRaft(cfg, r, trans)
 	if err != nil {
+		r.cancel()
 		if cause := r.haltCause(); cause != nil {
 			err = errors.Join(err, cause)
 		}
@@ -141,6 +146,7 @@ func Open(cfg Config) (*Group, error) {
 		changing:  make(chan struct{}, 1),
 		readWake:  signal.NewWake(),
 		written:   signal.NewWake(),
+		raised:    signal.NewWake(),
 
 		suspectWake: signal.NewWake(),
 		closed:      make(chan struct{}),
@@ -161,6 +167,17 @@ func Open(cfg Config) (*Group, error) {
 		g.spawn(g.announceLoop)
 	}
 	return g, nil
+}
+
+// newRaft starts Raft, which first restores the newest snapshot.
+func newRaft(cfg Config, r *fsmAdapter, trans raft.Transport) (*raft.Raft, error) {
+	log, stable := stallLog{cfg.Stores.Logs, r.stall}, risingTerm{&voteStable{StableStore: cfg.Stores.Stable}}
+	if r.state == nil {
+		return raft.NewRaft(raftConfig(cfg), r, log, stable, cfg.Stores.Snapshots, trans)
+	}
+	c := &copies{SnapshotStore: cfg.Stores.Snapshots, cfg: cfg, adapter: r, holds: &holds{adapter: r, by: map[raft.ServerID]hold{}}}
+	defer c.started.Store(true)
+	return raft.NewRaft(raftConfig(cfg), r, heldLog{log, c.holds}, stable, c, copyTransport{trans, trans.(raft.WithPreVote), c})
 }
 
 // raftConfig returns Raft's settings for a group. The package comment has the reasons.
@@ -193,8 +210,13 @@ func (g *Group) ID() uint32 { return g.cfg.ID }
 func (g *Group) Now() time.Time { return g.cfg.Now() }
 
 // SetFeatureLevel sets the feature level that a replica needs to apply the entries
-// proposed from now on.
-func (g *Group) SetFeatureLevel(level uint32) { g.featureLevel.Store(level) }
+// proposed from now on. The leader of a group with Stores.State writes an entry at once, so
+// that the machines of an idle group reach the level too.
+func (g *Group) SetFeatureLevel(level uint32) {
+	if g.featureLevel.Swap(level) < level {
+		g.raised.Set()
+	}
+}
 
 // spawn runs a task on a goroutine that Close waits for. It reports false, and does not
 // run the task, when the group is ending.

@@ -7,9 +7,15 @@ package shard
 // The order matters: a halted fsmAdapter still answers Raft, with an error. So Raft
 // answers everything in flight before it ends.
 func (g *Group) haltLoop() {
+	var damaged <-chan struct{}
+	if g.adapter.state != nil {
+		damaged = g.adapter.state.Failed()
+	}
 	select {
 	case <-g.ctx.Done():
 		return
+	case <-damaged:
+		g.adapter.halt(g.adapter.state.Err())
 	case <-g.adapter.halted:
 	}
 	g.queue.close(g.haltedError(true))

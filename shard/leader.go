@@ -136,6 +136,7 @@ func (g *Group) leaderLoop() {
 		case <-notices:
 		case <-g.raft.LeaderCh():
 		case <-retry:
+		case <-g.raised:
 		case <-g.ctx.Done():
 			return
 		}
@@ -143,14 +144,15 @@ func (g *Group) leaderLoop() {
 }
 
 // needsLead reports whether this node leads a term for which it has not applied the
-// command Lead.
+// command Lead, or must apply it again at a higher feature level.
 func (g *Group) needsLead() bool {
-	return g.raftLeads() && g.leadTerm.Load() != g.raft.CurrentTerm() && g.adapter.haltCause() == nil
+	again := g.adapter.state != nil && g.leadLevel < g.featureLevel.Load()
+	return g.raftLeads() && (again || g.leadTerm.Load() != g.raft.CurrentTerm()) && g.adapter.haltCause() == nil
 }
 
 // proposeLead commits and applies the command Lead for the present term.
 func (g *Group) proposeLead() error {
-	term := g.raft.CurrentTerm()
+	term, level := g.raft.CurrentTerm(), g.featureLevel.Load()
 	lead := &statev1.Command{Kind: &statev1.Command_Lead{Lead: &statev1.Lead{Term: term, NodeId: g.cfg.NodeID}}}
 	data, err := proto.Marshal(lead)
 	if err != nil {
@@ -170,6 +172,7 @@ func (g *Group) proposeLead() error {
 		return fmt.Errorf("the machine refused the command Lead: %w", refusal)
 	}
 	g.leadTerm.Store(term)
+	g.leadLevel = level
 	g.cfg.Logger.Debug("this node leads the group", "term", term, "index", index)
 	return nil
 }

@@ -53,6 +53,8 @@ type Stores struct {
 	// The new replica has no vote until it has caught up with a leader. Its stable
 	// store must hold the term of the deleted replica.
 	Returned bool
+	// State is the part of the machine that is on disk, and nil for a machine that is all in memory.
+	State DiskState
 }
 
 // Confirmer asks other nodes for their term.

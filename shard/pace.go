@@ -32,10 +32,15 @@ type snapshotTurns struct {
 	late atomic.Int32
 	// restoring holds a token while a machine replaces its state by that of a snapshot.
 	restoring chan struct{}
+	// replay chooses when the groups that store markers do so. They take no turns, and do not pause.
+	replay *replay
 }
 
 func newTurns() *snapshotTurns {
-	return &snapshotTurns{token: make(chan struct{}, 1), restoring: make(chan struct{}, 1)}
+	return &snapshotTurns{
+		token: make(chan struct{}, 1), restoring: make(chan struct{}, 1),
+		replay: &replay{limit: replayBytes, costs: map[*fsmAdapter]int64{}},
+	}
 }
 
 // awaitRestore waits until no other group of the host replaces its state, and returns the function that

@@ -169,14 +169,14 @@ func TestALateSnapshotIsWrittenWithoutPauses(t *testing.T) {
 			}
 		}
 		quick, paced := 10*time.Millisecond, paceShare*10*time.Millisecond
-		r.advance(1, lateFactor*1000-1)
+		r.advance(1, lateFactor*1000-1, 1)
 		write("not late yet", paced)
-		r.advance(2, 1)
+		r.advance(2, 1, 1)
 		write("late", quick)
 		r.snapshotDone()
 		write("written", paced)
 		// Another group becomes late in the middle of this snapshot.
-		time.AfterFunc(paced/2, func() { other.advance(1, lateFactor*1000) })
+		time.AfterFunc(paced/2, func() { other.advance(1, lateFactor*1000, 1) })
 		write("another group is late from the middle on", paced/2+quick/2)
 		other.noteClosing()
 		write("the other group was closed", paced)

@@ -252,6 +252,9 @@ func (g *Group) proposeBatch(batch []item) {
 // returns when Raft answers. Without a majority, Raft answers within about
 // Timing.LeaderLease.
 func (g *Group) proposeEntry(commands [][]byte) (uint64, response, *fsm.Error) {
+	if g.adapter.damaged() {
+		return 0, response{}, g.haltedError(true)
+	}
 	data := encodeEntry(g.featureLevel.Load(), g.cfg.Now().UnixNano(), commands)
 	defer g.adapter.await(data)()
 	var future raft.ApplyFuture

@@ -69,6 +69,7 @@ func (g *Group) snapshotLoop() {
 			return
 		}
 		retry = nil
+		demanded := g.adapter.takeDemand()
 		err := g.takeSnapshot()
 		if asked != nil {
 			asked <- err
@@ -81,6 +82,9 @@ func (g *Group) snapshotLoop() {
 			return
 		}
 		g.cfg.Logger.Warn("could not take a snapshot", "error", err)
+		if demanded {
+			g.adapter.demandSnapshot()
+		}
 		if g.adapter.snapshotDue() && g.adapter.haltCause() == nil {
 			retry = time.After(pause)
 			pause = min(2*pause, snapshotRetryMax)
@@ -92,11 +96,13 @@ func (g *Group) takeSnapshot() error {
 	if g.adapter.haltCause() != nil {
 		return g.haltedError(true)
 	}
-	select {
-	case g.cfg.turns.token <- struct{}{}:
-		defer func() { <-g.cfg.turns.token }()
-	case <-g.ctx.Done():
-		return g.closedError()
+	if g.adapter.marker() == nil {
+		select {
+		case g.cfg.turns.token <- struct{}{}:
+			defer func() { <-g.cfg.turns.token }()
+		case <-g.ctx.Done():
+			return g.closedError()
+		}
 	}
 	if err := g.setTrailingLogs(); err != nil {
 		return err

@@ -14,9 +14,12 @@ import (
 // the deadline at which the store ends the process.
 const diskPatience = 3 * time.Second
 
+// statePatience is the same for an entry that waits until the machine has written its state.
+const statePatience = 10 * time.Second
+
 // The errors for heartbeats that are not sent.
 var (
-	errStalled     = errors.New("shard: no heartbeat while a write to the log hangs")
+	errStalled     = errors.New("shard: no heartbeat while a write to the disk hangs")
 	errLeadsNoMore = errors.New("shard: no heartbeat from a leader that has stepped down")
 	errNoMember    = errors.New("shard: no heartbeat to a node that is not a member of the group")
 )
@@ -37,6 +40,8 @@ type stall struct {
 	// since is the time from start to the beginning of the write in progress, 0 when
 	// there is none. Raft writes entries from one goroutine, one write after the other.
 	since atomic.Int64
+	// held is the same as since for the entry that waits for room in the machine.
+	held atomic.Int64
 	// last is how long the last write took.
 	last atomic.Int64
 	// node is nil until Raft runs.
@@ -46,8 +51,11 @@ type stall struct {
 func newStall() *stall { return &stall{start: time.Now().Add(-1)} }
 
 func (s *stall) hangs() bool {
-	since := s.since.Load()
-	return since != 0 && time.Since(s.start)-time.Duration(since) > diskPatience
+	return s.lasts(s.since.Load(), diskPatience) || s.lasts(s.held.Load(), statePatience)
+}
+
+func (s *stall) lasts(since int64, patience time.Duration) bool {
+	return since != 0 && time.Since(s.start)-time.Duration(since) > patience
 }
 
 // begin records that a write of entries is in progress.

@@ -46,6 +46,9 @@ type Status struct {
 	// it.
 	LogBytes   int64
 	LogEntries uint64
+	// Activity says for people how far the replica is with the copies that it sends, receives or loads. It is empty if
+	// there are none.
+	Activity string
 }
 
 // Status returns the state of the group on this node. It never blocks for long. It
@@ -69,6 +72,7 @@ func (g *Group) Status() Status {
 		Nonvoters:   nonvoters,
 		Settled:     settled,
 		Queued:      g.queue.length(),
+		Activity:    g.adapter.activities.String(),
 	}
 	switch {
 	case s.Halted != nil:

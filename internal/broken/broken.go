@@ -21,6 +21,8 @@ const (
 	// AckBeforeCommit lets a leader count a follower for the majority before the follower
 	// has received the entry and written it to disk. So the leader alone is a majority.
 	AckBeforeCommit Break = "ack-before-commit"
+	// CutBeforeCheckpoint cuts the Raft log of a shard without waiting until its state is on disk.
+	CutBeforeCheckpoint Break = "cut-before-checkpoint"
 	// DedupeOff applies a request each time it arrives, instead of once.
 	DedupeOff Break = "dedupe-off"
 	// MinIndexIgnored answers reads at once, without waiting until the replica has applied the log
@@ -39,5 +41,5 @@ const (
 
 // Breaks returns all breaks.
 func Breaks() []Break {
-	return []Break{AckBeforeCommit, DedupeOff, MinIndexIgnored, OwnershipIgnored, ReadsUnconfirmed, TailLost, VerdictTwice}
+	return []Break{AckBeforeCommit, CutBeforeCheckpoint, DedupeOff, MinIndexIgnored, OwnershipIgnored, ReadsUnconfirmed, TailLost, VerdictTwice}
 }

@@ -52,11 +52,14 @@ var points = []Point{
 	{Name: "cluster/joint-before-propose", Window: "The catalog's leader has judged deviations together with those of other shards; the findings are not proposed."},
 	{Name: "cluster/outbox-before-acknowledge", Window: "The catalog has what a shard learned or reported; the shard's outbox still holds it."},
 	{Name: "cluster/mode-before-acknowledge", Window: "A shard has logged that its model is being sealed, or is sealed; the catalog has no acknowledgement."},
+	{Name: "diskstate/checkpoint-written", Window: "A checkpoint of a shard's state is on disk; no snapshot names it, so the state is ahead of Raft."},
 	{Name: "store/snapshot-written", Window: "A snapshot is whole on disk; it is not recorded, so the replica does not use it."},
 	{Name: "store/snapshot-recorded", Window: "A snapshot is recorded; the log behind it is not compacted."},
 	{Name: "transport/snapshot-arriving", Window: "A piece of a leader's snapshot has arrived; the snapshot is not whole."},
 	{Name: "store/install-written", Window: "A leader's snapshot, which reaches beyond the log here, is whole on disk; it is not recorded, so the replica does not use it."},
 	{Name: "store/install-recorded", Window: "A leader's snapshot is recorded; the replica has not adopted its state, and its log ends before it."},
+	{Name: "diskstate/snapshot-loaded", Window: "The state of a full snapshot has replaced a shard's state on disk; the directory may not name its owner, and the log may end before the snapshot."},
+	{Name: "shard/loaded-before-marker", Window: "A shard's state on disk has all of a full snapshot; no marker has replaced the snapshot."},
 }
 
 // Points returns all places, in the order in which a cluster reaches them.

@@ -47,6 +47,9 @@ func (g *Group) ReplicaID() string { return g.manifest.Replica }
 // the term, because it began in the term of the removed replica.
 func (g *Group) Returned() bool { return g.manifest.Returned }
 
+// StateDir returns the directory for the state of the group's machine; see Store.StateDir.
+func (g *Group) StateDir() string { return g.store.StateDir(g.id) }
+
 // Logs returns the log, which is a raft.MonotonicLogStore. The errors that raft
 // compares (raft.ErrLogNotFound) are not wrapped. When a write returns, its data is on
 // disk, except after StoreLogsAsync.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -194,6 +195,13 @@ func (s *snapshotStore) create(version raft.SnapshotVersion, index, term uint64,
 		return nil, err
 	}
 	inner, err := s.inner.Create(version, index, term, conf, confIndex, trans)
+	// A name has the term, the index and the millisecond. A marker that replaces a snapshot differs only in the last.
+	for err == nil && s.taken(inner.ID()) {
+		if err = inner.Cancel(); err == nil {
+			time.Sleep(time.Millisecond)
+			inner, err = s.inner.Create(version, index, term, conf, confIndex, trans)
+		}
+	}
 	if err != nil {
 		return nil, s.failure("create", err)
 	}
@@ -206,6 +214,11 @@ func (s *snapshotStore) create(version raft.SnapshotVersion, index, term uint64,
 		return nil, errors.Join(s.failure("write", err), sink.Cancel())
 	}
 	return sink, nil
+}
+
+func (s *snapshotStore) taken(id string) bool {
+	_, err := os.Stat(s.path(id))
+	return err == nil
 }
 
 func (s *snapshotStore) notOlder(index uint64) error {
@@ -417,9 +430,14 @@ func (s *snapshotStore) record(rec *snapshotRecord) error {
 		return err
 	}
 	s.mu.Lock()
+	before := s.rec
 	s.rec = rec
 	s.mu.Unlock()
 	s.log.snapshotAt(rec.Index)
 	failpoint.Hit("store/snapshot-recorded")
+	// The file store would keep a full snapshot until the second marker after it. If this fails, it still does.
+	if before != nil && rec.Payload < before.Payload/2 {
+		_ = os.RemoveAll(s.path(before.ID))
+	}
 	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/spexio/spex/internal/wording"
 )
 
 // Usage is the free and the total space of the file system that holds a directory, as far
@@ -19,7 +21,7 @@ type Usage struct {
 
 // String returns the usage as text for people.
 func (u Usage) String() string {
-	s := fmt.Sprintf("%s of %s free (%.1f %%)", byteSize(u.FreeBytes), byteSize(u.TotalBytes), percent(u.FreeBytes, u.TotalBytes))
+	s := fmt.Sprintf("%s of %s free (%.1f %%)", wording.Bytes(u.FreeBytes), wording.Bytes(u.TotalBytes), percent(u.FreeBytes, u.TotalBytes))
 	if u.TotalInodes > 0 {
 		s += fmt.Sprintf(", %d of %d inodes free (%.1f %%)", u.FreeInodes, u.TotalInodes, percent(u.FreeInodes, u.TotalInodes))
 	}
@@ -31,19 +33,6 @@ func percent(part, whole uint64) float64 {
 		return 100
 	}
 	return 100 * float64(part) / float64(whole)
-}
-
-// byteSize formats a number of bytes with a binary unit.
-func byteSize(n uint64) string {
-	const units = "KMGTPE"
-	if n < 1<<10 {
-		return fmt.Sprintf("%d B", n)
-	}
-	size, unit := float64(n)/(1<<10), 0
-	for size >= 1<<10 {
-		size, unit = size/(1<<10), unit+1
-	}
-	return fmt.Sprintf("%.1f %ciB", size, units[unit])
 }
 
 // DiskUsage measures the file system that holds dir.
@@ -89,7 +78,7 @@ func HoldReserve(dir string, size int64) (err error) {
 		err = os.Rename(tmp, path)
 	}
 	if err != nil {
-		return fmt.Errorf("reserve %s in %s: %w", byteSize(uint64(size)), dir, errors.Join(err, os.Remove(tmp)))
+		return fmt.Errorf("reserve %s in %s: %w", wording.Bytes(uint64(size)), dir, errors.Join(err, os.Remove(tmp)))
 	}
 	return nil
 }

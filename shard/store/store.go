@@ -157,6 +157,22 @@ func (s *Store) groupDir(id uint32) string {
 	return filepath.Join(s.groupsDir(), fmt.Sprintf("%04d", id))
 }
 
+// StateDir returns the directory in which the machine of a group keeps its state. The Store does not look into it, and
+// deletes it together with the group. It may exist before the group does.
+func (s *Store) StateDir(id uint32) string { return filepath.Join(s.groupDir(id), "state") }
+
+// SnapshotBytes returns the size of the largest snapshot of a group on disk, 0 if it has none. It does not open the group.
+func (s *Store) SnapshotBytes(id uint32) (size uint64) {
+	dir := filepath.Join(s.groupDir(id), snapDir)
+	names, _ := os.ReadDir(dir) // Group reports what cannot be read
+	for _, name := range names {
+		if info, err := os.Stat(filepath.Join(dir, name.Name(), snapStateFile)); err == nil {
+			size = max(size, uint64(info.Size()))
+		}
+	}
+	return size
+}
+
 func (s *Store) open() (err error) {
 	if err := s.refuseLostLog(); err != nil {
 		return err

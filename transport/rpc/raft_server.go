@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/internal/failpoint"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/shard"
 )
 
 // raftServer passes the messages of other nodes to the transports of the groups. For unary calls,
@@ -148,6 +149,9 @@ func (s *raftServer) stopping() error {
 // loop may be stuck, and the whole call has no deadline.
 func (t *RaftTransport) deliverSnapshot(ctx context.Context, command *raft.InstallSnapshotRequest, reader io.Reader) (any, error) {
 	t.recordTerm(command)
+	if command.Size == shard.UnknownSize {
+		reader = &sizedAtEnd{data: reader, request: command}
+	}
 	answers := make(chan raft.RPCResponse, 1)
 	begin, cancel := context.WithTimeout(ctx, t.net.timing.SnapshotProgress)
 	defer cancel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,11 +15,16 @@ import (
 	"github.com/spexio/spex/internal/failpoint"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/shard"
 )
 
-// InstallSnapshot sends a snapshot of args.Size bytes in chunks. Each chunk has its own deadline,
+// installBytes is the size of a snapshot for which its receiver gets Timing.SnapshotInstall once more.
+const installBytes = 256 << 20
+
+// InstallSnapshot sends a snapshot of args.Size bytes, which may be shard.UnknownSize, in chunks. Each chunk has its own deadline,
 // Timing.SnapshotProgress, so that the whole snapshot may take as long as it needs while the
-// receiver keeps up. The installation after the last chunk has the deadline Timing.SnapshotInstall.
+// receiver keeps up. The installation after the last chunk has the deadline Timing.SnapshotInstall,
+// and as much again for each installBytes.
 // The pauses that keep the transfer below NetConfig.CopyRate are short compared with these
 // deadlines, and end when the transport closes. If a read from data blocks, InstallSnapshot cannot
 // interrupt it.
@@ -76,44 +82,87 @@ func (t *RaftTransport) streamSnapshot(ctx context.Context, watch *time.Timer, c
 	}
 	first := &peerv1.InstallSnapshotChunk_Request{Request: raftInstallToProto(args, t.net.Target(t.group, string(to)))}
 	ended, err := send(&peerv1.InstallSnapshotChunk{Content: first})
+	var sent int64
 	if err == nil && !ended {
-		ended, err = t.sendData(ctx, watch, send, args.Size, data)
+		sent, ended, err = t.sendData(ctx, watch, send, args.Size, data)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if !ended {
+	if !ended && args.Size != shard.UnknownSize {
 		if n, _ := io.ReadFull(data, make([]byte, 1)); n > 0 {
 			return nil, localError("the snapshot is larger than the %d bytes that its request names", args.Size)
 		}
 	}
-	watch.Reset(t.net.timing.SnapshotInstall)
+	watch.Reset(t.net.timing.SnapshotInstall * time.Duration(1+sent/installBytes))
 	return stream.CloseAndRecv()
 }
 
-// sendData sends size bytes of data, as fast as the node's limit for copies allows, unless the
+// sendData sends size bytes of data, or all of it, as fast as the node's limit for copies allows, unless the
 // receiver ends the stream earlier.
 func (t *RaftTransport) sendData(ctx context.Context, watch *time.Timer, send func(*peerv1.InstallSnapshotChunk) (bool, error),
 	size int64, data io.Reader,
-) (ended bool, err error) {
+) (sent int64, ended bool, err error) {
 	defer t.net.copies.begin()()
-	for left := size; left > 0; {
+	unknown := size == shard.UnknownSize
+	if unknown {
+		size = math.MaxInt64
+	}
+	for sent < size {
 		watch.Reset(t.net.timing.SnapshotProgress)
-		n, err := t.net.copies.next(ctx, left)
+		n, err := t.net.copies.next(ctx, size-sent)
 		if err != nil {
-			return false, err
+			return sent, false, err
 		}
 		// Each chunk has its own buffer: gRPC may still read a message after Send.
-		buf := make([]byte, n)
-		if n, err := io.ReadFull(data, buf); err != nil {
-			return false, localError("reading the snapshot, %d bytes before its end: %w", left-int64(n), err)
+		buf, err := readChunk(data, n)
+		switch sent += int64(len(buf)); {
+		case unknown && err == io.EOF:
+			size = sent
+		case unknown && err != nil:
+			return sent, false, localError("reading the snapshot, after %d bytes: %w", sent, err)
+		case err != nil:
+			return sent, false, localError("reading the snapshot, %d bytes before its end: %w", size-sent, err)
 		}
-		left -= n
+		if len(buf) == 0 {
+			break
+		}
 		if ended, err := send(&peerv1.InstallSnapshotChunk{Content: &peerv1.InstallSnapshotChunk_Data{Data: buf}}); ended || err != nil {
-			return ended, err
+			return sent, ended, err
 		}
 	}
-	return false, nil
+	return sent, false, nil
+}
+
+// readChunk reads n bytes, or fewer with an error. Unlike io.ReadFull, it tells the end of r from an io.ErrUnexpectedEOF
+// that r returns.
+func readChunk(r io.Reader, n int64) (buf []byte, err error) {
+	buf = make([]byte, 0, n)
+	for len(buf) < cap(buf) && err == nil {
+		var read int
+		read, err = r.Read(buf[len(buf):cap(buf)])
+		buf = buf[:len(buf)+read]
+	}
+	if len(buf) == cap(buf) && err == io.EOF {
+		err = nil
+	}
+	return buf, err
+}
+
+// sizedAtEnd is the data of a snapshot of unknown size. At its end it sets the size in the request, where Raft looks for
+// it then.
+type sizedAtEnd struct {
+	data    io.Reader
+	request *raft.InstallSnapshotRequest
+	read    int64
+}
+
+func (s *sizedAtEnd) Read(p []byte) (int, error) {
+	n, err := s.data.Read(p)
+	if s.read += int64(n); err == io.EOF {
+		s.request.Size = s.read
+	}
+	return n, err
 }
 
 // localError returns the error for a failure on this side of the stream.
@@ -159,8 +208,10 @@ func (p *snapshotPump) pump() error {
 	if req == nil {
 		return snapshotRefusal("the stream of a snapshot does not begin with a request")
 	}
-	left := req.GetSize()
-	if left < 0 {
+	left, unknown := req.GetSize(), req.GetSize() == shard.UnknownSize
+	if unknown {
+		left = math.MaxInt64
+	} else if left < 0 {
 		return snapshotRefusal("a snapshot cannot have %d bytes", left)
 	}
 	p.first <- req
@@ -169,7 +220,7 @@ func (p *snapshotPump) pump() error {
 		msg, err := p.stream.Recv()
 		watch.Stop()
 		switch {
-		case errors.Is(err, io.EOF) && left == 0:
+		case errors.Is(err, io.EOF) && (left == 0 || unknown):
 			return nil
 		case errors.Is(err, io.EOF):
 			return snapshotRefusal("the snapshot ended %d bytes before its end", left)

@@ -87,7 +87,7 @@ func TestSnapshotSizeIsChecked(t *testing.T) {
 	streams := map[string][]*peerv1.InstallSnapshotChunk{
 		"nothing":           {},
 		"data first":        {data(3)},
-		"negative":          {request(-1)},
+		"negative":          {request(-2)},
 		"ends early":        {request(10), data(9)},
 		"too much":          {request(10), data(9), data(2)},
 		"empty chunk":       {request(10), data(0)},

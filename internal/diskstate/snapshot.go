@@ -1,0 +1,92 @@
+package diskstate
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"syscall"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/kv/pebblekv"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// A marker is a snapshot that stands for the state on disk: markerMagic, and the index that the state has at least, in 8
+// bytes, big endian. A release that keeps its instances in memory refuses it.
+const (
+	markerMagic = "spexdisk\x01"
+	// MarkerBytes is the size of a marker. Every full snapshot is larger.
+	MarkerBytes = len(markerMagic) + 8
+)
+
+// headerBytes is more than the first record of a full snapshot takes.
+const headerBytes = 64 << 10
+
+// Marker returns the snapshot that stands for a checkpoint at or after an index. Store it only when that checkpoint is
+// durable.
+func Marker(applied uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte(markerMagic), applied)
+}
+
+// Marker returns the marker for the present state. It returns nil below fsm.LevelDisk: a release that may still come
+// back, or that other replicas run, needs full snapshots.
+func (m *Machine) Marker() []byte {
+	if m.shard.Level() < fsm.LevelDisk {
+		return nil
+	}
+	return Marker(m.shard.Applied())
+}
+
+// Restore brings the state up to a snapshot, and never takes it back. It reads a full snapshot only if the state is
+// older. A state that is older than a marker has lost data: the error is ErrDamaged.
+func (m *Machine) Restore(r io.Reader) error {
+	in := bufio.NewReaderSize(r, headerBytes)
+	start, err := in.Peek(headerBytes)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return fmt.Errorf("read the snapshot: %w", err)
+	}
+	applied := m.shard.Applied()
+	if index, ok := bytes.CutPrefix(start, []byte(markerMagic)); ok && len(start) == MarkerBytes {
+		if want := binary.BigEndian.Uint64(index); applied < want {
+			return m.errorOf(ErrDamaged, fmt.Errorf("it ends at entry %d, but had entry %d: it was deleted, or replaced by an older copy", applied, want))
+		}
+	} else if index := indexOf(start); index == 0 || applied < index {
+		if err := m.load(in); err != nil {
+			return err
+		}
+	}
+	return m.after()
+}
+
+// load replaces the state by that of a full snapshot.
+func (m *Machine) load(r io.Reader) error {
+	err := m.shard.Restore(r)
+	m.store.Store(m.shard.Store().(*pebblekv.Store))
+	m.replaced.Set()
+	m.filling.Set()
+	switch {
+	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
+		return m.errorOf(ErrUnavailable, fmt.Errorf("its disk is full: make room there: %w", err))
+	case err != nil:
+		return err
+	}
+	failpoint.Hit("diskstate/snapshot-loaded")
+	return nil
+}
+
+// indexOf returns the applied index of the full snapshot with this beginning, and 0 if it is none.
+func indexOf(start []byte) (index uint64) {
+	// The error is io.EOF from here, or one that the reader of the whole snapshot meets too.
+	_ = snapshot.Read(bytes.NewReader(start), func(raw []byte) error {
+		return errors.Join(io.EOF, snapshot.Decode(raw, func(r *statev1.Record) error {
+			index = r.GetShardHeader().GetAppliedIndex()
+			return nil
+		}))
+	})
+	return index
+}

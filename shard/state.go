@@ -1,0 +1,182 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/broken"
+	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/failpoint"
+)
+
+// DiskState is the part of a Machine that is on disk. Such a machine begins at its last checkpoint, which may be after
+// the group's newest snapshot: the group skips the entries that it has. Its Restore takes markers as well as full
+// snapshots, and never takes the state back. All methods are called concurrently with those of the Machine.
+type DiskState interface {
+	// AwaitRoom waits until the machine has the memory for another entry, or stop is closed.
+	AwaitRoom(stop <-chan struct{})
+	// Checkpoint returns when the entries that were applied before the call are durable.
+	Checkpoint(ctx context.Context) error
+	// Marker returns a snapshot that only names the present state, or nil if snapshots must contain it.
+	Marker() []byte
+	// Bytes returns the size of the state on disk.
+	Bytes() int64
+	// Err returns an error once the state is found damaged, and Failed is closed then. The group halts.
+	Err() error
+	Failed() <-chan struct{}
+}
+
+// position is how far Raft has handed its log to the adapter.
+type position struct {
+	index uint64
+	// members is the configuration in force at index, and membersIndex its entry.
+	members      raft.Configuration
+	membersIndex uint64
+}
+
+// isMarker reports whether a snapshot of a machine with a DiskState is a marker.
+func isMarker(meta *raft.SnapshotMeta) bool { return meta.Size == int64(diskstate.MarkerBytes) }
+
+// Seed lets a group begin with the state that its machine has on disk, which must be durable: as if these voters had
+// committed a log up to index. It does nothing if the stores have a log or a snapshot, so it may be repeated.
+func Seed(s Stores, index uint64, voters []string) error {
+	last, err := s.Logs.LastIndex()
+	if err != nil || last != 0 {
+		return err
+	}
+	if list, err := s.Snapshots.List(); err != nil || len(list) != 0 {
+		return err
+	}
+	term, err := stableUint64(s.Stable, currentTermKey)
+	if err == nil && term < bootstrapTerm {
+		err = s.Stable.SetUint64(currentTermKey, bootstrapTerm)
+	}
+	if err != nil {
+		return err
+	}
+	meta := &raft.SnapshotMeta{Index: index, Term: bootstrapTerm, ConfigurationIndex: index}
+	for _, id := range voters {
+		meta.Configuration.Servers = append(meta.Configuration.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
+	}
+	return writeMarker(s.Snapshots, meta, diskstate.Marker(index))
+}
+
+// writeMarker stores a marker as the snapshot that meta describes.
+func writeMarker(to raft.SnapshotStore, meta *raft.SnapshotMeta, marker []byte) error {
+	sink, err := to.Create(raft.SnapshotVersionMax, meta.Index, meta.Term, meta.Configuration, meta.ConfigurationIndex, idsAsAddresses{})
+	if err != nil {
+		return err
+	}
+	if _, err := sink.Write(marker); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	return sink.Close()
+}
+
+// idsAsAddresses is as much of a transport as a store of snapshots uses.
+type idsAsAddresses struct{ raft.Transport }
+
+// EncodePeer implements raft.Transport.
+func (idsAsAddresses) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte {
+	return []byte(addr)
+}
+
+// awaitRoom holds an entry back while the machine has no memory for it.
+func (r *fsmAdapter) awaitRoom() {
+	r.stall.held.Store(int64(time.Since(r.stall.start)))
+	r.state.AwaitRoom(r.ctx.Done())
+	r.stall.held.Store(0)
+}
+
+// skips reports whether the machine had an entry before Raft handed it over.
+func (r *fsmAdapter) skips(log *raft.Log) bool {
+	if r.state == nil || log.Index > r.applied { // only this goroutine changes r.applied
+		return false
+	}
+	if r.isAwaited(log.Data) {
+		r.halt(fmt.Errorf("%w: it has entry %d, but the log has lost the entries from %d on", diskstate.ErrDamaged, r.applied, log.Index))
+	}
+	return true
+}
+
+// damaged halts the group if its state is damaged, and reports whether it is. A command must not be proposed then: it may
+// rest on a read that failed.
+func (r *fsmAdapter) damaged() bool {
+	if r.state == nil {
+		return false
+	}
+	err := r.state.Err()
+	if err != nil {
+		r.halt(err)
+	}
+	return err != nil
+}
+
+// checkpoint must succeed before a marker is stored, since Raft then cuts the log.
+func (r *fsmAdapter) checkpoint() error {
+	if broken.Enabled && broken.Is(broken.CutBeforeCheckpoint) {
+		return nil
+	}
+	return r.state.Checkpoint(r.ctx)
+}
+
+// marker returns the marker for the present state, and nil if the group takes full snapshots.
+func (r *fsmAdapter) marker() []byte {
+	if r.state == nil {
+		return nil
+	}
+	return r.state.Marker()
+}
+
+// markerView is a marker as a view of the state.
+type markerView struct {
+	index  uint64
+	marker []byte
+}
+
+var _ fsm.Snapshot = markerView{}
+
+func (v markerView) Index() uint64 { return v.index }
+func (v markerView) Release()      {}
+
+func (v markerView) WriteTo(w io.Writer) (int64, error) {
+	n, err := w.Write(v.marker)
+	return int64(n), err
+}
+
+// restoreState is Restore for a machine with a DiskState. It returns the size of the full snapshot that stays on disk,
+// 0 if a marker does.
+func (r *fsmAdapter) restoreState(rc io.ReadCloser) (size int64, err error) {
+	meta := rc.(raft.ReadCloserWrapper).WrappedReadCloser().(storedSnapshot).meta
+	loading := r.activities.begin("loads a snapshot", meta.Size, false)
+	err = r.restoreGuarded(loading.reader(r.ctx, rc))
+	loading.end(err)
+	if err != nil {
+		return 0, err
+	}
+	r.at = position{meta.Index, meta.Configuration, meta.ConfigurationIndex}
+	marker := r.marker()
+	if isMarker(meta) {
+		return 0, nil
+	} else if marker == nil {
+		return meta.Size, nil
+	}
+	// The file is as large as the state, and of no further use.
+	if err = r.checkpoint(); err == nil {
+		failpoint.Hit("shard/loaded-before-marker")
+		err = writeMarker(r.snapshots, meta, marker)
+	}
+	if err == nil {
+		return 0, nil
+	}
+	if r.ctx.Err() == nil {
+		r.logger.Warn("could not delete a snapshot that the state on disk has replaced: the next snapshot does", "error", err)
+	}
+	return meta.Size, nil
+}
