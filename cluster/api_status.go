@@ -156,7 +156,7 @@ func shardStatus(id uint32, replicas []string, groups map[groupKey]*peerv1.Group
 		g := groups[groupKey{node, id}]
 		r := &spexv1.ReplicaStatus{
 			NodeId: node, NodeName: names[node], State: g.GetState(), AppliedIndex: g.GetAppliedIndex(), CommitIndex: g.GetCommitIndex(),
-			StateHash: hex.EncodeToString(g.GetStateHash()), StateHashIndex: g.GetStateHashIndex(), Error: g.GetError(),
+			StateHash: hex.EncodeToString(g.GetStateHash()), StateHashIndex: g.GetStateHashIndex(), Error: g.GetError(), Activity: g.GetActivity(),
 			Voter: slices.Contains(lead.GetVoters(), node),
 		}
 		if g == nil {

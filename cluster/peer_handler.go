@@ -78,7 +78,7 @@ func (n *Node) Confirm(ctx context.Context, req *peerv1.ConfirmRequest) (*peerv1
 
 // PeerStatus returns what this node knows about its groups, or only its time, its disk
 // space and memory, or how far it has purged its files, if the request asks for that.
-func (n *Node) PeerStatus(_ context.Context, req *peerv1.StatusRequest) (*peerv1.StatusResponse, error) {
+func (n *Node) PeerStatus(ctx context.Context, req *peerv1.StatusRequest) (*peerv1.StatusResponse, error) {
 	if req.GetTimeOnly() {
 		return &peerv1.StatusResponse{TimeUnixNano: n.cfg.Now().UnixNano()}, nil
 	}
@@ -88,7 +88,7 @@ func (n *Node) PeerStatus(_ context.Context, req *peerv1.StatusRequest) (*peerv1
 	if req.GetSpaceOnly() {
 		return &peerv1.StatusResponse{Space: n.space.Message(), Memory: n.ram.Message()}, nil
 	}
-	return n.localStatus(req.GetStateHash(), req.GetGroups()...), nil
+	return n.localStatus(ctx, req.GetStateHash(), req.GetGroups()...), nil
 }
 
 // Join adds another node to the cluster: it lists the node in the catalog, and then adds

@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"context"
+	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"time"
@@ -12,7 +15,7 @@ import (
 
 // localStatus returns the status of the given groups on this node, or of all its groups
 // if none is given.
-func (n *Node) localStatus(hash bool, groups ...uint32) *peerv1.StatusResponse {
+func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *peerv1.StatusResponse {
 	asked := func(id uint32) bool { return len(groups) == 0 || slices.Contains(groups, id) }
 	resp := &peerv1.StatusResponse{Version: n.cfg.Version, Space: n.space.Message(), TimeUnixNano: n.cfg.Now().UnixNano(), NotReady: n.NotReady(), Stopping: n.retiring.Load(), Disk: n.space.Describe(), HttpAddress: n.cfg.HTTPAddress}
 	resp.RoomBytes, resp.CapacityBytes = n.space.Room()
@@ -42,7 +45,7 @@ func (n *Node) localStatus(hash bool, groups ...uint32) *peerv1.StatusResponse {
 	}
 	for id, err := range n.refused {
 		if asked(id) {
-			resp.Groups = append(resp.Groups, &peerv1.GroupStatus{Group: id, State: stateRefused, Error: err.Error()})
+			resp.Groups = append(resp.Groups, &peerv1.GroupStatus{Group: id, State: stateRefused, Error: describeFailure(err)})
 		}
 	}
 	n.mu.Unlock()
@@ -50,7 +53,7 @@ func (n *Node) localStatus(hash bool, groups ...uint32) *peerv1.StatusResponse {
 		resp.Groups = append(resp.Groups, groupStatus(r.group, r.machine.Stats()))
 	}
 	if hash {
-		n.addHashes(resp.Groups)
+		n.addHashes(ctx, resp.Groups)
 	}
 	return resp
 }
@@ -59,8 +62,8 @@ func (n *Node) localStatus(hash bool, groups ...uint32) *peerv1.StatusResponse {
 const viewPatience = 250 * time.Millisecond
 
 // addHashes adds the hashes of the states. It takes the views of all groups at once: the other nodes are doing the
-// same.
-func (n *Node) addHashes(groups []*peerv1.GroupStatus) {
+// same. It reads whole states from disk, and ends with ctx, since a view keeps the disk from freeing space.
+func (n *Node) addHashes(ctx context.Context, groups []*peerv1.GroupStatus) {
 	views := make([]fsm.Snapshot, len(groups))
 	var taken sync.WaitGroup
 	for i, st := range groups {
@@ -73,14 +76,36 @@ func (n *Node) addHashes(groups []*peerv1.GroupStatus) {
 		if views[i] == nil {
 			continue
 		}
-		index, sum, err := fsm.HashOf(views[i])
+		index, sum, err := fsm.HashOf(boundedView{views[i], ctx})
 		views[i].Release()
-		if err != nil {
-			st.Error = err.Error()
-		} else {
+		if err == nil {
 			st.StateHashIndex, st.StateHash = index, sum[:]
+		} else if st.Error == "" {
+			st.Error = err.Error()
 		}
 	}
+}
+
+// boundedView is a view that is written only until ctx ends.
+type boundedView struct {
+	fsm.Snapshot
+	ctx context.Context
+}
+
+func (v boundedView) WriteTo(w io.Writer) (int64, error) {
+	return v.Snapshot.WriteTo(boundedWriter{w, v.ctx})
+}
+
+type boundedWriter struct {
+	w   io.Writer
+	ctx context.Context
+}
+
+func (b boundedWriter) Write(p []byte) (int, error) {
+	if err := b.ctx.Err(); err != nil {
+		return 0, fmt.Errorf("the state is too large to be hashed in time: give the call more time: %w", err)
+	}
+	return b.w.Write(p)
 }
 
 func groupStatus(g group, stats fsm.Stats) *peerv1.GroupStatus {
@@ -88,10 +113,10 @@ func groupStatus(g group, stats fsm.Stats) *peerv1.GroupStatus {
 	st := &peerv1.GroupStatus{
 		Group: s.Group, State: s.State, Term: s.Term, Leader: s.Leader, AppliedIndex: s.Applied, CommitIndex: s.Commit, LastIndex: s.Last,
 		Instances: uint64(stats.Instances), Awaiting: uint64(stats.Awaiting),
-		Voters: s.Voters, Nonvoters: s.Nonvoters, Leading: s.Leading, Settled: s.Settled,
+		Voters: s.Voters, Nonvoters: s.Nonvoters, Leading: s.Leading, Settled: s.Settled, Activity: s.Activity,
 	}
 	if s.Halted != nil {
-		st.Error = s.Halted.Error()
+		st.Error = describeFailure(s.Halted)
 	}
 	return st
 }

@@ -17,10 +17,15 @@ import (
 // serve answers a request on this replica: a write or a linearizable read if the replica
 // leads, a stale read in any case. It never forwards a request.
 func (r *replica) serve(ctx context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+	serve := r.serveKind
 	if req.GetSlots() != nil {
-		return r.serveSlots(ctx, req)
+		serve = r.serveSlots
 	}
-	return r.serveKind(ctx, req)
+	resp, err := serve(ctx, req)
+	if damage := r.checkReads(); damage != nil {
+		return nil, damage
+	}
+	return resp, err
 }
 
 func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {

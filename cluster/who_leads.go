@@ -93,7 +93,7 @@ func (n *Node) askMembers(ctx context.Context, group uint32, members []string, e
 // statusOf returns the status of a node, which may be this one, or nil if it does not answer.
 func (n *Node) statusOf(ctx context.Context, id string, req *peerv1.StatusRequest) *peerv1.StatusResponse {
 	if id == n.cfg.Self.GetId() {
-		return n.localStatus(req.GetStateHash(), req.GetGroups()...)
+		return n.localStatus(ctx, req.GetStateHash(), req.GetGroups()...)
 	}
 	resp, err := n.cfg.Peers.Status(ctx, id, req)
 	if err != nil {

@@ -111,6 +111,9 @@ func Open(cfg Config) (*Group, error) {
 	if broken.Enabled && broken.Is(broken.TailLost) {
 		loseTail(cfg)
 	}
+	if err := skipLostEntries(cfg); err != nil {
+		return nil, fmt.Errorf("open group %d on node %s: %w", cfg.ID, cfg.NodeID, err)
+	}
 	back, err := newReturning(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open group %d on node %s: %w", cfg.ID, cfg.NodeID, err)

@@ -1,8 +1,8 @@
 package shard
 
 import (
+	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -42,50 +42,6 @@ type position struct {
 
 // isMarker reports whether a snapshot of a machine with a DiskState is a marker.
 func isMarker(meta *raft.SnapshotMeta) bool { return meta.Size == int64(diskstate.MarkerBytes) }
-
-// Seed lets a group begin with the state that its machine has on disk, which must be durable: as if these voters had
-// committed a log up to index. It does nothing if the stores have a log or a snapshot, so it may be repeated.
-func Seed(s Stores, index uint64, voters []string) error {
-	last, err := s.Logs.LastIndex()
-	if err != nil || last != 0 {
-		return err
-	}
-	if list, err := s.Snapshots.List(); err != nil || len(list) != 0 {
-		return err
-	}
-	term, err := stableUint64(s.Stable, currentTermKey)
-	if err == nil && term < bootstrapTerm {
-		err = s.Stable.SetUint64(currentTermKey, bootstrapTerm)
-	}
-	if err != nil {
-		return err
-	}
-	meta := &raft.SnapshotMeta{Index: index, Term: bootstrapTerm, ConfigurationIndex: index}
-	for _, id := range voters {
-		meta.Configuration.Servers = append(meta.Configuration.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
-	}
-	return writeMarker(s.Snapshots, meta, diskstate.Marker(index))
-}
-
-// writeMarker stores a marker as the snapshot that meta describes.
-func writeMarker(to raft.SnapshotStore, meta *raft.SnapshotMeta, marker []byte) error {
-	sink, err := to.Create(raft.SnapshotVersionMax, meta.Index, meta.Term, meta.Configuration, meta.ConfigurationIndex, idsAsAddresses{})
-	if err != nil {
-		return err
-	}
-	if _, err := sink.Write(marker); err != nil {
-		return errors.Join(err, sink.Cancel())
-	}
-	return sink.Close()
-}
-
-// idsAsAddresses is as much of a transport as a store of snapshots uses.
-type idsAsAddresses struct{ raft.Transport }
-
-// EncodePeer implements raft.Transport.
-func (idsAsAddresses) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte {
-	return []byte(addr)
-}
 
 // awaitRoom holds an entry back while the machine has no memory for it.
 func (r *fsmAdapter) awaitRoom() {
@@ -170,7 +126,7 @@ func (r *fsmAdapter) restoreState(rc io.ReadCloser) (size int64, err error) {
 	// The file is as large as the state, and of no further use.
 	if err = r.checkpoint(); err == nil {
 		failpoint.Hit("shard/loaded-before-marker")
-		err = writeMarker(r.snapshots, meta, marker)
+		err = writeSnapshot(r.snapshots, meta, bytes.NewReader(marker))
 	}
 	if err == nil {
 		return 0, nil

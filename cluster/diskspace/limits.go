@@ -106,6 +106,11 @@ func below(free, total uint64, percent float64, most uint64) bool {
 	return total > 0 && float64(free) < min(float64(total)*percent/100, float64(most))
 }
 
+// Spare returns how many bytes may be written to a disk before a node stops its shards.
+func (l Limits) Spare(free, total uint64) uint64 {
+	return free - min(free, uint64(float64(total)*l.Stop/100), maxStopBytes)
+}
+
 // reserve returns the size of the reserve on a disk, or 0 if the reserve would bring the disk below a
 // limit.
 func (l Limits) reserve(u store.Usage) uint64 {

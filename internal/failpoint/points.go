@@ -34,6 +34,7 @@ var points = []Point{
 	{Name: "cluster/replica-before-delete", Window: "The catalog places a replica elsewhere, and the node that had it knows; the replica's state is still there, and open."},
 	{Name: "cluster/replica-closed", Window: "A replica that is placed elsewhere is closed; its state is still there."},
 	{Name: "store/group-removing", Window: "The manifest of a group marks it as being removed; its files are still there."},
+	{Name: "cluster/damaged-replica-deleted", Window: "A replica whose state was damaged is deleted, although it is a voter; the new one is not created."},
 	{Name: "cluster/leadership-before-move", Window: "The catalog's leader has decided to move a leadership, for example because a node drains; it has not asked the leader of the group."},
 	{Name: "cluster/transfer-received", Window: "The leader of a group is asked to transfer its leadership; its Raft does not know."},
 	{Name: "shard/transfer-asked", Window: "A leader has asked Raft to transfer its leadership; the result is open."},

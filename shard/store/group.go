@@ -62,6 +62,15 @@ func (g *Group) Stable() raft.StableStore { return g.stable }
 // lose entries if it fell back to an older snapshot after the log was compacted.
 func (g *Group) Snapshots() raft.SnapshotStore { return g.snaps }
 
+// Term returns the latest term of the replica, 0 if it has none.
+func (g *Group) Term() (uint64, error) {
+	term, err := g.stable.GetUint64(raftTermKey)
+	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
+		return 0, nil
+	}
+	return term, err
+}
+
 // HasState reports whether raft has ever written here (a term, a log entry or a
 // snapshot), or whether an earlier replica of the group on this node had a term. A node
 // with state is never bootstrapped.
@@ -366,8 +375,8 @@ func (g *Group) checkMark(path string, floor uint64) error {
 }
 
 func (g *Group) checkTerms(path string, snap *snapshotRecord) error {
-	term, err := g.stable.GetUint64(raftTermKey)
-	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+	term, err := g.Term()
+	if err != nil {
 		return g.refuse(ErrStableLost, filepath.Join(g.dir, stableFile), "the current term cannot be read", err, mendRestore)
 	}
 	const why = "the stable store is older than the rest of the replica, so this replica may have forgotten a vote"

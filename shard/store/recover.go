@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
 // Reasons for which a group is not recovered. Test them with errors.Is.
@@ -86,8 +85,8 @@ func (g *Group) planRecovery() (*Recovery, raft.Server, error) {
 	if len(r.Voters) == 1 && self.Suffrage == raft.Voter {
 		return r, self, fmt.Errorf("group %d: %w: this node is the only voter already", g.id, ErrNothingToRecover)
 	}
-	term, err := g.stable.GetUint64(raftTermKey)
-	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+	term, err := g.Term()
+	if err != nil {
 		return nil, self, err
 	}
 	r.Term, r.Index = max(term, r.LastTerm)+1, r.LastIndex+1

@@ -108,6 +108,7 @@ func drawStatus(w io.Writer, p cli.Painter, s StatusJSON, hash bool) {
 	if s.Paused {
 		cli.Printf(w, "%s: replicas and leaders stay where they are until 'spex cluster resume'.\n", p.Paint(cli.Warn, "Paused"))
 	}
+	drawActivities(w, s.Shards)
 	drawNotifications(w, p, s)
 	if s.Healthy {
 		cli.Printf(w, "%s: %s, %s, each with a leader.\n", p.Paint(cli.Good, "Healthy"),
@@ -175,6 +176,17 @@ func drawGroups(w io.Writer, p cli.Painter, groups []shardJSON) {
 		t.Row(label, leader, g.Term, applied, lag, g.Instances, g.Awaiting, survives, strings.Join(members, " "))
 	}
 	t.Write(w, p)
+}
+
+// drawActivities says how far the copies of shards are.
+func drawActivities(w io.Writer, shards []shardJSON) {
+	for _, g := range shards {
+		for _, r := range g.Replicas {
+			if r.Activity != "" {
+				cli.Printf(w, "Shard %d on %s %s.\n", g.ID, nodeLabel(r.NodeID, r.NodeName), r.Activity)
+			}
+		}
+	}
 }
 
 func drawHashes(w io.Writer, p cli.Painter, groups []shardJSON) {

@@ -71,6 +71,7 @@ type replicaJSON struct {
 	StateHash      string `json:"state_hash"`       // with `--state-hash`, the hash of its state
 	StateHashIndex uint64 `json:"state_hash_index"` // the log index of that state
 	Error          string `json:"error"`            // what is wrong with it, or empty
+	Activity       string `json:"activity"`         // how far it is with a copy that it sends, receives or loads, or empty
 }
 
 func statusToJSON(s *spexv1.GetStatusResponse) StatusJSON {
@@ -149,5 +150,6 @@ func replicaToJSON(r *spexv1.ReplicaStatus) replicaJSON {
 		StateHash:      r.GetStateHash(),
 		StateHashIndex: r.GetStateHashIndex(),
 		Error:          r.GetError(),
+		Activity:       r.GetActivity(),
 	}
 }

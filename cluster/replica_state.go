@@ -1,0 +1,125 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/wording"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/shard"
+	"github.com/spexio/spex/shard/store"
+)
+
+// defaultRecordCache is the cache of records that a shard begins with.
+const defaultRecordCache = 32 << 20
+
+// openState opens the machine of a shard at its last checkpoint, and completes the configuration of its group. The node
+// keeps the machine until closeState.
+func (r *replica) openState(cfg *shard.Config) error {
+	n := r.node
+	if n.states == nil { // the simulation
+		r.machine = fsm.NewShard()
+		cfg.Machine = r.machine
+		return nil
+	}
+	files, err := n.openStores(r.id)
+	if err != nil {
+		return err
+	}
+	r.state, err = diskstate.Open(diskstate.Options{
+		Stores: n.states, Dir: files.StateDir(), Owner: files.ReplicaID(), CacheBytes: cmp.Or(n.cfg.RecordCacheBytes, defaultRecordCache), Logger: r.log,
+	})
+	if err != nil {
+		return err
+	}
+	r.machine = r.state.Shard()
+	cfg.Machine, cfg.Stores.State = r.state, r.state
+	cfg.Room = func(ctx context.Context, node string) (uint64, bool) { return n.roomForCopy(ctx, node, r.id) }
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.machines[r.id] = r.state
+	return nil
+}
+
+// closeState closes the machine of a shard, if it is open. That also ends a write for which its group waits.
+func (n *Node) closeState(ctx context.Context, id uint32) error {
+	n.mu.Lock()
+	m := n.machines[id]
+	n.mu.Unlock()
+	if m == nil {
+		return nil
+	}
+	err := m.Close(ctx)
+	if err != nil && ctx.Err() != nil {
+		return err
+	} else if err != nil && m.Err() == nil {
+		n.log.Warn("the state of the shard did not close cleanly", "shard", id, "error", err)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.machines, id)
+	return nil
+}
+
+// checkReads returns an error if a read of the replica's state has failed. The reads of a machine have no error result:
+// a response that was made before this call may only be sent if it returns nil.
+func (r *replica) checkReads() error {
+	if r.state == nil || r.state.Err() == nil {
+		return nil
+	}
+	e := fsm.Errorf(typesv1.Reason_REASON_GROUP_HALTED, "shard %d halted on node %s: %v", r.id, r.node.cfg.Self.GetId(), r.state.Err())
+	e.Shard, e.NotApplied = r.id, false
+	return e
+}
+
+// roomForCopy is shard.Config.Room for one shard.
+func (n *Node) roomForCopy(ctx context.Context, node string, id uint32) (free uint64, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+	defer cancel()
+	resp := n.statusOf(ctx, node, &peerv1.StatusRequest{Groups: []uint32{id}})
+	if len(resp.GetGroups()) == 0 || !takesPart(resp.GetGroups()[0]) {
+		return 0, false
+	}
+	return n.spare(resp.GetSpace()), true
+}
+
+// spare returns how many bytes may be written to a disk before its node stops its shards. A disk that is not watched has
+// no limit.
+func (n *Node) spare(disk *typesv1.Space) uint64 {
+	if disk.GetTotalBytes() == 0 {
+		return math.MaxUint64
+	}
+	return n.cfg.Space.Limits.Spare(disk.GetFreeBytes(), disk.GetTotalBytes())
+}
+
+// checkConversion fails if the disk has no room for the states of the shards that an earlier release has kept in memory.
+// The node must not start then: it would tell the cluster that it knows the new feature level, and so close the way back.
+func (n *Node) checkConversion(groups []uint32) error {
+	var shards int
+	var need uint64 // a state is smaller than its snapshot, but needs room to be compacted
+	for _, id := range groups {
+		if id == store.CatalogGroup || diskstate.Exists(n.cfg.Store.StateDir(id)) {
+			continue
+		}
+		if size := n.cfg.Store.SnapshotBytes(id); size > markerFileBytes {
+			shards, need = shards+1, need+size
+		}
+	}
+	if shards == 0 {
+		return nil
+	}
+	if spare := n.spare(n.space.Message()); spare < need {
+		return fmt.Errorf("this release keeps instances on disk, and needs %s there to convert the shards of this node, but can use only %s (%s): "+
+			"make room or enlarge the disk, or start the earlier release again: its data is unchanged", wording.Bytes(need), wording.Bytes(spare), n.space.Describe())
+	}
+	n.log.Info("the node converts its shards: from now on it keeps their instances on disk", "shards", shards, "snapshots", wording.Bytes(need))
+	return nil
+}
+
+// markerFileBytes is more than the file of a marker takes.
+const markerFileBytes = 4 << 10
