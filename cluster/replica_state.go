@@ -18,6 +18,9 @@ import (
 // defaultRecordCache is the cache of records that a shard begins with.
 const defaultRecordCache = 32 << 20
 
+// markerFileBytes is more than the file of a marker takes.
+const markerFileBytes = 4 << 10
+
 // openState opens the machine of a shard at its last checkpoint, and completes the configuration of its group. The node
 // keeps the machine until closeState.
 func (r *replica) openState(cfg *shard.Config) error {
@@ -103,10 +106,7 @@ func (n *Node) checkConversion(groups []uint32) error {
 	var shards int
 	var need uint64 // a state is smaller than its snapshot, but needs room to be compacted
 	for _, id := range groups {
-		if id == store.CatalogGroup || diskstate.Exists(n.cfg.Store.StateDir(id)) {
-			continue
-		}
-		if size := n.cfg.Store.SnapshotBytes(id); size > markerFileBytes {
+		if size := n.cfg.Store.SnapshotBytes(id); id != store.CatalogGroup && size > markerFileBytes && n.mustConvert(id) {
 			shards, need = shards+1, need+size
 		}
 	}
@@ -121,5 +121,26 @@ func (n *Node) checkConversion(groups []uint32) error {
 	return nil
 }
 
-// markerFileBytes is more than the file of a marker takes.
-const markerFileBytes = 4 << 10
+// mustConvert reports whether the newest snapshot of a shard is a full one, and newer than its state: there is no state
+// yet, or an earlier release has gone on without it. It leaves the errors to openReplica.
+func (n *Node) mustConvert(id uint32) bool {
+	files, err := n.openStores(id)
+	if err != nil {
+		return false
+	}
+	list, err := files.Snapshots().List()
+	if err != nil || len(list) == 0 || list[0].Size == int64(diskstate.MarkerBytes) {
+		return false
+	}
+	_, full, err := files.Snapshots().Open(list[0].ID)
+	if err != nil {
+		return false
+	}
+	defer full.Close()
+	m, err := diskstate.Open(diskstate.Options{Stores: n.states, Dir: files.StateDir(), Owner: files.ReplicaID()})
+	if err != nil {
+		return true
+	}
+	defer m.Close(n.ctx)
+	return !m.Has(full)
+}

@@ -66,12 +66,6 @@ func (m *Machine) CloneTo(dir string) error {
 	return m.store.Load().Clone(filepath.Join(dir, storeDir))
 }
 
-// Exists reports whether dir holds a state.
-func Exists(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, storeDir))
-	return err == nil
-}
-
 // Discard deletes a state that is not open. After a crash it is there whole, or not at all.
 func Discard(dir string) error {
 	gone := dir + discardedSuffix

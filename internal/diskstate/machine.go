@@ -13,8 +13,10 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/kv"
 	"github.com/spexio/spex/internal/kv/pebblekv"
 	"github.com/spexio/spex/internal/signal"
 )
@@ -89,13 +91,11 @@ func Open(o Options) (*Machine, error) {
 		return nil, err
 	}
 	store, err := o.Stores.Open(filepath.Join(o.Dir, storeDir))
-	if errors.Is(err, pebblekv.ErrDamaged) {
-		return nil, m.errorOf(ErrDamaged, err)
-	} else if err != nil {
-		return nil, m.errorOf(ErrUnavailable, err)
+	if err != nil {
+		return nil, m.readError(err)
 	}
 	if m.shard, err = fsm.OpenShard(store, o.CacheBytes); err != nil {
-		return nil, m.errorOf(ErrDamaged, errors.Join(err, store.Close()))
+		return nil, errors.Join(m.readError(err), store.Close())
 	}
 	m.store.Store(store)
 	m.cacheBytes.Store(o.CacheBytes)
@@ -107,6 +107,14 @@ func Open(o Options) (*Machine, error) {
 
 func (m *Machine) errorOf(kind, err error) error {
 	return fmt.Errorf("%w: %s: %w", kind, m.opts.Dir, err)
+}
+
+// readError tells damage from the circumstances, such as too many open files.
+func (m *Machine) readError(err error) error {
+	if !errors.Is(err, pebblekv.ErrDamaged) && (errors.As(err, new(syscall.Errno)) || errors.Is(err, kv.ErrClosed)) {
+		return m.errorOf(ErrUnavailable, err)
+	}
+	return m.errorOf(ErrDamaged, err)
 }
 
 // Shard returns the shard, to read from it.
@@ -165,8 +173,8 @@ func (m *Machine) after() error {
 	return nil
 }
 
-// Err returns the damage that a read or the store itself has found, as an ErrDamaged. From then on the shard applies
-// nothing, and what was read from it may be wrong.
+// Err returns why a read has failed, or the damage that the store itself has found: ErrDamaged or ErrUnavailable. From
+// then on the shard applies nothing, and what was read from it may be wrong.
 func (m *Machine) Err() error {
 	if err := m.shard.Err(); err != nil {
 		m.fail(err)
@@ -184,7 +192,7 @@ func (m *Machine) Failed() <-chan struct{} { return m.failed }
 
 func (m *Machine) fail(err error) {
 	m.failOnce.Do(func() {
-		m.cause = m.errorOf(ErrDamaged, err)
+		m.cause = m.readError(err)
 		close(m.failed)
 	})
 }

@@ -50,12 +50,11 @@ func (m *Machine) Restore(r io.Reader) error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("read the snapshot: %w", err)
 	}
-	applied := m.shard.Applied()
 	if index, ok := bytes.CutPrefix(start, []byte(markerMagic)); ok && len(start) == MarkerBytes {
-		if want := binary.BigEndian.Uint64(index); applied < want {
+		if applied, want := m.shard.Applied(), binary.BigEndian.Uint64(index); applied < want {
 			return m.errorOf(ErrDamaged, fmt.Errorf("it ends at entry %d, but had entry %d: it was deleted, or replaced by an older copy", applied, want))
 		}
-	} else if index := indexOf(start); index == 0 || applied < index {
+	} else if !m.Has(bytes.NewReader(start)) {
 		if err := m.load(in); err != nil {
 			return err
 		}
@@ -79,14 +78,15 @@ func (m *Machine) load(r io.Reader) error {
 	return nil
 }
 
-// indexOf returns the applied index of the full snapshot with this beginning, and 0 if it is none.
-func indexOf(start []byte) (index uint64) {
+// Has reports whether the state has all of a full snapshot, of which it reads only the beginning.
+func (m *Machine) Has(full io.Reader) bool {
+	var index uint64
 	// The error is io.EOF from here, or one that the reader of the whole snapshot meets too.
-	_ = snapshot.Read(bytes.NewReader(start), func(raw []byte) error {
+	_ = snapshot.Read(full, func(raw []byte) error {
 		return errors.Join(io.EOF, snapshot.Decode(raw, func(r *statev1.Record) error {
 			index = r.GetShardHeader().GetAppliedIndex()
 			return nil
 		}))
 	})
-	return index
+	return index > 0 && index <= m.shard.Applied()
 }
