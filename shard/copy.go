@@ -55,6 +55,8 @@ func (c *copies) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	present := *meta
+	meta = &present
 	if at.index != meta.Index {
 		var last raft.Log
 		if err := c.cfg.Stores.Logs.GetLog(at.index, &last); err != nil {

@@ -46,7 +46,7 @@ func skipLostEntries(cfg Config) error {
 	meta := &raft.SnapshotMeta{}
 	list, err := cfg.Stores.Snapshots.List()
 	if len(list) > 0 {
-		meta = list[0]
+		*meta = *list[0]
 	}
 	last, lastErr := cfg.Stores.Logs.LastIndex()
 	if err = errors.Join(err, lastErr); err != nil || applied <= meta.Index || applied < last {
