@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -24,6 +23,20 @@ type Reader struct {
 	// Now returns the present time, from which a filter computes how long an instance has been
 	// stuck.
 	Now func() time.Time
+	// Budget, when above 0, lowers the number of instances that one page examines.
+	Budget int
+}
+
+// readFailure returns an error if the shard has ever failed to read its instances. Whatever was read from it may then
+// lack some, so every method asks after it has read. The error has the caller try another replica.
+func (r *Reader) readFailure() error {
+	err := r.Machine.Err()
+	if err == nil {
+		return nil
+	}
+	e := fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "this replica of shard %d cannot read its instances: %v", r.ID, err)
+	e.Shard = r.ID
+	return e
 }
 
 // instance reads an instance, and sets the index of info to the log index at which it was read. The
@@ -32,8 +45,14 @@ type Reader struct {
 func (r *Reader) instance(namespace, id string, info *spexv1.ReadInfo) (*fsm.InstanceView, error) {
 	key := fsm.Key{Namespace: namespace, ID: id}
 	v, index, ok := r.Machine.InstanceAt(key)
+	var held []*fsm.HeldView
+	if !ok {
+		held = r.Machine.Held(key)
+	}
+	if err := r.readFailure(); err != nil {
+		return nil, err
+	}
 	if info.Index = index; !ok {
-		held := r.Machine.Held(key)
 		if lost := r.Machine.Lost(key, r.Specs); len(lost) > 0 && len(held) == 0 {
 			return nil, onlyLost(key, lost)
 		}
@@ -117,85 +136,4 @@ func (r *Reader) History(req *spexv1.GetHistoryRequest, info *spexv1.ReadInfo, t
 // BadPageToken returns the error for a page token that the call did not return.
 func BadPageToken() error {
 	return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the page_token is not valid for this call: give the next_page_token of the previous response, or leave page_token empty to begin with the first page")
-}
-
-// Filter has the fields that a list and a deletion by expression have in common.
-type Filter interface {
-	GetNamespace() string
-	GetSpec() string
-	GetState() string
-	GetWhere() string
-	GetStuckNanos() int64
-}
-
-// Selection compiles a filter. It fails only if the request has a mistake.
-func Selection(queries *query.Cache, f Filter) (*query.Selection, error) {
-	s := &query.Selection{Namespace: f.GetNamespace(), Spec: f.GetSpec(), State: f.GetState(), Stuck: time.Duration(f.GetStuckNanos())}
-	if list, ok := f.(*spexv1.ListInstancesRequest); ok {
-		s.Uninitialised, s.Prefix = true, list.GetIdPrefix()
-	}
-	if f.GetWhere() == "" {
-		return s, nil
-	}
-	var err error
-	if s.Where, err = queries.Compile(f.GetWhere()); err != nil {
-		return nil, query.Refusal(err)
-	}
-	return s, nil
-}
-
-// List answers ListInstances with the instances whose ids come after the given one, in the order of
-// their ids. The next page token is the last id of the page. If the request orders instances by
-// time, there is only one page, and List fails with query.ErrStopped if ctx ends before it has
-// examined all instances.
-func (r *Reader) List(ctx context.Context, req *spexv1.ListInstancesRequest, after string, info *spexv1.ReadInfo) (*spexv1.ListInstancesResponse, error) {
-	selected, err := Selection(r.Queries, req)
-	if err != nil {
-		return nil, err
-	}
-	selected.Specs = r.Specs
-	var page query.Page
-	stop := func() bool { return ctx.Err() != nil }
-	if order := req.GetOrder(); order == spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
-		page, err = selected.Examine(r.Machine, r.Now(), after, int(req.GetPageSize()), stop)
-	} else {
-		page, err = selected.Newest(r.Machine, r.Now(), order == spexv1.InstanceOrder_INSTANCE_ORDER_CREATED, int(req.GetPageSize()), stop)
-	}
-	if err != nil {
-		return nil, query.Refusal(err)
-	}
-	resp := &spexv1.ListInstancesResponse{
-		Reads: []*spexv1.ReadInfo{info}, NextPageToken: nextAfter(page), Examined: uint64(page.Examined),
-		Unevaluated: uint64(page.Unevaluated), UnevaluatedError: page.Problem,
-	}
-	for _, v := range page.Matched {
-		resp.Instances = append(resp.Instances, r.listed(v))
-	}
-	return resp, nil
-}
-
-// Matching finds up to limit matching instances whose ids come after the given one. The caller
-// deletes them, and completes the answer to DeleteMatching that Matching returns. The next page
-// token is the last id of the page.
-func (r *Reader) Matching(ctx context.Context, req *spexv1.DeleteMatchingRequest, after string, limit int) (*spexv1.DeleteMatchingResponse, []*fsm.InstanceView, error) {
-	selected, err := Selection(r.Queries, req)
-	if err != nil {
-		return nil, nil, err
-	}
-	selected.Specs = r.Specs
-	page, err := selected.Examine(r.Machine, r.Now(), after, limit, func() bool { return ctx.Err() != nil })
-	if err != nil {
-		return nil, nil, query.Refusal(err)
-	}
-	return &spexv1.DeleteMatchingResponse{
-		Matched: uint64(len(page.Matched)), NextPageToken: nextAfter(page), Examined: uint64(page.Examined),
-		Unevaluated: uint64(page.Unevaluated), UnevaluatedError: page.Problem,
-	}, page.Matched, nil
-}
-
-func nextAfter(p query.Page) string {
-	if !p.More {
-		return ""
-	}
-	return p.Last
 }

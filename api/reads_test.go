@@ -20,7 +20,9 @@ import (
 
 // newReader returns a reader of a shard with the instances a to d; a has taken four steps,
 // and b one. Each command is applied a second after the one before it.
-func newReader(t *testing.T) *Reader {
+func newReader(t *testing.T) *Reader { return newReaderOn(t, fsm.NewShard()) }
+
+func newReaderOn(t *testing.T, machine *fsm.Shard) *Reader {
 	t.Helper()
 	payload, _, err := fsm.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
 		Name: "loop", InitialState: "s", Transitions: []*typesv1.Transition{{From: "s", Action: "a", To: "s"}},
@@ -37,7 +39,7 @@ func newReader(t *testing.T) *Reader {
 	for _, id := range []string{"a", "a", "a", "b", "a"} {
 		cmds = append(cmds, StepCommand(&spexv1.TransitionRequest{Namespace: "default", Id: id, Action: "a", ToState: "s"}, nil))
 	}
-	machine, now := fsm.NewShard(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for i, cmd := range cmds {
 		now = now.Add(time.Second)
 		entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: now.UnixNano(), Commands: []*statev1.Command{cmd}})

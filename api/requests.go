@@ -87,8 +87,8 @@ func CheckList(r *spexv1.ListInstancesRequest) error {
 	switch r.Order {
 	case spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED:
 	case spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, spexv1.InstanceOrder_INSTANCE_ORDER_CREATED:
-		if r.PageToken != "" {
-			c.add(Malformed("page_token", "is set together with order", "leave out page_token: a list in the order of time has only one page, of up to 1000 instances"))
+		if r.PageToken != "" && !r.Paged {
+			c.add(Malformed("page_token", "is set together with order", "set paged in the request for each page: without it, a list in the order of time has only one"))
 		}
 	default:
 		c.add(Malformed("order", fmt.Sprintf("has the unknown value %d", int32(r.Order)), "use UPDATED (1) or CREATED (2), or leave it out"))

@@ -217,10 +217,16 @@ func apiRules() map[string]requestRules {
 			func(m proto.Message) error { return CheckList(m.(*spexv1.ListInstancesRequest)) },
 			map[string][]fieldValue{"namespace": namespaces, "spec": also([]fieldValue{{"empty", "", fine}}, specNames[1:]...),
 				"state": also([]fieldValue{{"empty", "", fine}}, states[1:]...), "consistency": consistencies,
-				"page_size": counts(1000), "page_token": pageTokens, "where": wheres(fine), "stuck_nanos": stuckTimes,
+				"page_size": counts(1000), "page_token": pageTokens, "where": wheres(fine), "stuck_nanos": stuckTimes, "paged": nil,
 				"id_prefix": {{"a prefix", "o-", fine}, {"too long", strings.Repeat("x", spec.MaxIdentifierBytes+1), typesv1.Reason_REASON_LIMIT_EXCEEDED}},
 				"order": {{"by id", spexv1.InstanceOrder(0), fine}, {"updated", spexv1.InstanceOrder(1), fine}, {"created", spexv1.InstanceOrder(2), fine},
 					{"unknown", spexv1.InstanceOrder(3), invalid}, {"negative", spexv1.InstanceOrder(-1), invalid}}},
+		},
+		"CountInstances": {
+			&spexv1.CountInstancesRequest{},
+			func(m proto.Message) error { return CheckCount(m.(*spexv1.CountInstancesRequest)) },
+			map[string][]fieldValue{"namespace": namespaces, "spec": also([]fieldValue{{"empty", "", fine}}, specNames[1:]...),
+				"consistency": consistencies, "limit": counts(MaxStateCounts)},
 		},
 		"DeleteMatching": {
 			&spexv1.DeleteMatchingRequest{Where: "true"},
@@ -413,10 +419,13 @@ func TestUntimedRequestIDSaysWhatWouldHelp(t *testing.T) {
 	}
 }
 
-// TestAnOrderByTimeHasOnePage: the token of another list does not go on with it.
+// TestAnOrderByTimeHasOnePage, unless the request asks for more.
 func TestAnOrderByTimeHasOnePage(t *testing.T) {
 	r := &spexv1.ListInstancesRequest{Order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, PageToken: "x"}
 	if err := CheckList(r); fsm.ReasonOf(err) != typesv1.Reason_REASON_INVALID_ARGUMENT || !strings.Contains(err.Error(), "page_token") {
 		t.Errorf("got %v", err)
+	}
+	if r.Paged = true; CheckList(r) != nil {
+		t.Errorf("with paged: %v", CheckList(r))
 	}
 }

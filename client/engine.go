@@ -239,34 +239,9 @@ func (m *inProcess) History(ctx context.Context, id string, opts ...ReadOption) 
 }
 
 func (m *inProcess) List(ctx context.Context, filter ListFilter) iter.Seq2[*spexv1.Instance, error] {
-	return func(yield func(*spexv1.Instance, error) bool) {
-		var missing incompleteness
-		left := filter.Limit
-		for token, more := "", true; more; more = token != "" && (filter.Limit == 0 || left > 0) {
-			req := filter.request(m.opts.Namespace)
-			req.PageToken = token
-			page, err := callEngine(ctx, m, m.engine.ListInstances, req)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			missing.add(page)
-			for _, in := range page.GetInstances() {
-				if !yield(in, nil) {
-					return
-				}
-				if left--; left == 0 {
-					break
-				}
-			}
-			token = page.GetNextPageToken()
-		}
-		for _, err := range missing.errors() {
-			if !yield(nil, err) {
-				return
-			}
-		}
-	}
+	return list(m.opts.Namespace, filter, func(req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
+		return callEngine(ctx, m, m.engine.ListInstances, req)
+	})
 }
 
 func (m *inProcess) ApplySpecification(ctx context.Context, spec *typesv1.Specification) (resp *spexv1.ApplySpecificationResponse, err error) {

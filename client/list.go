@@ -4,9 +4,11 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -29,32 +31,57 @@ type ListFilter struct {
 	// Stuck, when above 0, selects instances whose last step is older than Stuck, and whose state
 	// the model can leave.
 	Stuck time.Duration
-	// Order, when set, yields the latest instances first, and at most MaxPage of them. To read
-	// more, list all instances without an order. If the server runs a release that does not
-	// know the order, List yields an error that matches ErrFeatureLevel.
+	// Order, when set, yields the latest instances first. An instance that takes a step meanwhile
+	// moves to the front, and may be missed. A server of an earlier release yields at most MaxPage
+	// instances; if it does not know the order, List yields an error that matches ErrFeatureLevel.
 	Order spexv1.InstanceOrder
-	// Limit is the maximum number of instances to yield; 0 means all.
+	// Limit is the maximum number of instances to yield; 0 means all or, with an Order, MaxPage.
 	Limit int
 	// Stale lets any replica of each shard answer.
 	Stale bool
 	// PageSize is how many instances one response carries, up to MaxPage; 0 leaves the choice
 	// to the server.
 	PageSize uint32
+	// Progress, if set, is updated after each page.
+	Progress *ListProgress
 }
 
-// request builds the request for the first page.
-func (f ListFilter) request(namespace string) *spexv1.ListInstancesRequest {
+// ListProgress shows how far a list has come. A list whose filter matches little may read many pages before it yields
+// an instance. The zero value is ready for use, and its methods may be called from any goroutine.
+type ListProgress struct {
+	examined atomic.Uint64
+	reached  atomic.Pointer[timestamppb.Timestamp]
+}
+
+// Examined returns for how many instances the servers have evaluated Where or Stuck.
+func (p *ListProgress) Examined() uint64 { return p.examined.Load() }
+
+// Reached returns the time back to which a list with an Order has come, and else the zero time.
+func (p *ListProgress) Reached() time.Time {
+	if t := p.reached.Load(); t != nil {
+		return t.AsTime()
+	}
+	return time.Time{}
+}
+
+func consistency(stale bool) spexv1.Consistency {
+	if stale {
+		return spexv1.Consistency_CONSISTENCY_STALE
+	}
+	return spexv1.Consistency_CONSISTENCY_LINEARIZABLE
+}
+
+// request builds the request for a page. left is what remains of the limit.
+func (f ListFilter) request(namespace, token string, left int) *spexv1.ListInstancesRequest {
 	req := &spexv1.ListInstancesRequest{
 		Namespace: namespace, Spec: f.Spec, State: f.State, Where: f.Where, StuckNanos: int64(f.Stuck), IdPrefix: f.Prefix,
-		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, PageSize: f.PageSize,
+		Consistency: consistency(f.Stale), PageSize: f.PageSize, PageToken: token,
+		Order: f.Order, Paged: f.Order != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED,
 	}
-	if f.Stale {
-		req.Consistency = spexv1.Consistency_CONSISTENCY_STALE
-	}
-	if f.Order != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
-		req.Order, req.PageSize = f.Order, MaxPage // a list with an order has only one page
-	}
-	if (req.PageSize == 0 || req.Order != 0) && f.Limit > 0 {
+	switch {
+	case req.Paged: // a server of an earlier release has only one page
+		req.PageSize = uint32(min(left, MaxPage))
+	case req.PageSize == 0 && f.Limit > 0:
 		req.PageSize = uint32(min(f.Limit, MaxPage))
 	}
 	return req
@@ -67,7 +94,7 @@ func sorted(req *spexv1.ListInstancesRequest, page *spexv1.ListInstancesResponse
 	if req.Order == spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
 		return nil
 	}
-	if page.GetNextPageToken() != "" {
+	if page.GetNextPageToken() != "" && page.GetReachedTime() == nil {
 		return &Error{
 			Reason: typesv1.Reason_REASON_FEATURE_LEVEL, Code: codes.Unimplemented, NotApplied: true,
 			Message: "the server cannot list instances by time: it runs an older release",
@@ -87,12 +114,24 @@ func sorted(req *spexv1.ListInstancesRequest, page *spexv1.ListInstancesResponse
 // other shards. If the expression in filter.Where had no value for some instances, one
 // *UnevaluatedError comes last. Every other error ends the iteration.
 func (c *Client) List(ctx context.Context, filter ListFilter) iter.Seq2[*spexv1.Instance, error] {
-	req := filter.request(c.opts.Namespace)
+	return list(c.opts.Namespace, filter, func(req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
+		return unary(ctx, c, call{name: "ListInstances"}, req, func(ep *endpoint) rpc[spexv1.ListInstancesRequest, spexv1.ListInstancesResponse] {
+			return spexv1.NewInstanceServiceClient(ep.conn).ListInstances
+		})
+	})
+}
+
+// list does the work of List for every manager. It calls read for one page after the other.
+func list(namespace string, filter ListFilter, read func(*spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error)) iter.Seq2[*spexv1.Instance, error] {
+	if filter.Limit <= 0 && filter.Order != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
+		filter.Limit = MaxPage
+	}
 	return func(yield func(*spexv1.Instance, error) bool) {
 		var missing incompleteness
 		left := filter.Limit
-		for token := ""; ; {
-			page, err := c.listPage(ctx, req, token)
+		for token, more := "", true; more; more = token != "" && (filter.Limit <= 0 || left > 0) {
+			req := filter.request(namespace, token, left)
+			page, err := read(req)
 			if err == nil {
 				err = sorted(req, page)
 			}
@@ -101,18 +140,19 @@ func (c *Client) List(ctx context.Context, filter ListFilter) iter.Seq2[*spexv1.
 				return
 			}
 			missing.add(page)
+			if p := filter.Progress; p != nil {
+				p.examined.Add(page.GetExamined())
+				p.reached.Store(page.GetReachedTime())
+			}
 			for _, in := range page.GetInstances() {
 				if !yield(in, nil) {
 					return
 				}
 				if left--; left == 0 {
-					token = ""
 					break
 				}
 			}
-			if token = page.GetNextPageToken(); token == "" || left == 0 && filter.Limit > 0 {
-				break
-			}
+			token = page.GetNextPageToken()
 		}
 		for _, err := range missing.errors() {
 			if !yield(nil, err) {
@@ -120,15 +160,4 @@ func (c *Client) List(ctx context.Context, filter ListFilter) iter.Seq2[*spexv1.
 			}
 		}
 	}
-}
-
-// listPage reads one page of List.
-func (c *Client) listPage(ctx context.Context, base *spexv1.ListInstancesRequest, token string) (*spexv1.ListInstancesResponse, error) {
-	req := &spexv1.ListInstancesRequest{
-		Namespace: base.Namespace, Spec: base.Spec, State: base.State, Where: base.Where, StuckNanos: base.StuckNanos,
-		Consistency: base.Consistency, PageSize: base.PageSize, PageToken: token, Order: base.Order, IdPrefix: base.IdPrefix,
-	}
-	return unary(ctx, c, call{name: "ListInstances"}, req, func(ep *endpoint) rpc[spexv1.ListInstancesRequest, spexv1.ListInstancesResponse] {
-		return spexv1.NewInstanceServiceClient(ep.conn).ListInstances
-	})
 }

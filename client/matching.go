@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -37,7 +38,11 @@ func (i *incompleteness) add(page interface {
 	GetUnevaluated() uint64
 	GetUnevaluatedError() string
 }) {
-	i.failures = append(i.failures, page.GetFailures()...)
+	for _, f := range page.GetFailures() { // each page of a list in the order of time asks every shard
+		if !slices.ContainsFunc(i.failures, func(known *spexv1.ShardFailure) bool { return known.GetShard() == f.GetShard() }) {
+			i.failures = append(i.failures, f)
+		}
+	}
 	if i.unevaluated += page.GetUnevaluated(); i.example == "" {
 		i.example = page.GetUnevaluatedError()
 	}

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/binary"
 	"slices"
 	"sync"
 
@@ -15,7 +13,6 @@ import (
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/query"
 )
 
 // InitInstance begins an instance.
@@ -107,102 +104,6 @@ func (n *Node) GetInstance(ctx context.Context, req *spexv1.GetInstanceRequest) 
 func (n *Node) GetHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error) {
 	resp, err := n.router.onInstance(ctx, keyOf(req), stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_History{History: req}})
 	return resp.GetHistory(), err
-}
-
-// listShare bounds how long a list waits for one shard: the remaining time divided by
-// listShare.
-const listShare = 3
-
-// ListInstances goes through the shards in order until the page is full. It lists a shard
-// that does not answer among the failures, and continues with the next one.
-func (n *Node) ListInstances(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
-	shards := n.catalog.machine.Cluster().Shards
-	if shards == 0 {
-		return nil, n.unavailable("this node does not have the catalog yet: try again, or ask another node")
-	}
-	id, after, ok := parseListToken(req.GetPageToken())
-	if !ok || id > shards {
-		return nil, api.BadPageToken()
-	}
-	if _, err := api.Selection(&n.queries, req); err != nil {
-		return nil, err
-	}
-	if req.GetOrder() != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
-		return n.listNewest(ctx, req, shards)
-	}
-	resp := &spexv1.ListInstancesResponse{}
-	size, bytes := int(req.GetPageSize()), 0
-	paced, cancel := answerContext(ctx)
-	defer cancel()
-	for ; id <= shards; id, after = id+1, "" {
-		for {
-			page := &spexv1.ListInstancesRequest{
-				Namespace: req.GetNamespace(), Spec: req.GetSpec(), State: req.GetState(), Consistency: req.GetConsistency(),
-				PageSize: uint32(size - len(resp.Instances)), PageToken: after, Where: req.GetWhere(), StuckNanos: req.GetStuckNanos(), IdPrefix: req.GetIdPrefix(),
-			}
-			// A shard that does not answer must leave time for the other shards.
-			call, cancel := callctx.WithShare(ctx, 1, listShare)
-			answer, err := n.router.read(call, id, stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_List{List: page}})
-			cancel()
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
-			list := answer.GetList()
-			if err == nil && filtered(req) && uint64(len(list.GetInstances())) > list.GetExamined() {
-				err = fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "a node of shard %d cannot filter instances: it runs an older release", id)
-			}
-			if err != nil && refusesFilter(err) {
-				return nil, err
-			}
-			if err != nil {
-				resp.Failures = append(resp.Failures, &spexv1.ShardFailure{Shard: id, Error: api.ErrorDetail(err)})
-				break
-			}
-			addList(resp, list)
-			for _, in := range list.GetInstances() {
-				bytes += query.MetaBytes(in.GetMeta())
-			}
-			after = list.GetNextPageToken()
-			enough := bytes >= query.MaxPageBytes || (filtered(req) || callctx.LimitsFrom(ctx).In(req.GetNamespace()) != nil) && (resp.Examined >= maxCallExamined || paced.Err() != nil)
-			if len(resp.Instances) >= size || enough {
-				if after != "" {
-					resp.NextPageToken = listToken(id, after)
-				} else if id < shards {
-					resp.NextPageToken = listToken(id+1, "")
-				}
-				return resp, nil
-			}
-			if after == "" {
-				break
-			}
-		}
-	}
-	return resp, nil
-}
-
-func addList(sum, page *spexv1.ListInstancesResponse) {
-	sum.Instances = append(sum.Instances, page.GetInstances()...)
-	sum.Reads = append(sum.Reads, page.GetReads()...)
-	sum.Examined += page.GetExamined()
-	if sum.Unevaluated += page.GetUnevaluated(); sum.UnevaluatedError == "" {
-		sum.UnevaluatedError = page.GetUnevaluatedError()
-	}
-}
-
-func listToken(id uint32, after string) string {
-	return base64.RawURLEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(nil, id), after...))
-}
-
-func parseListToken(token string) (id uint32, after string, ok bool) {
-	if token == "" {
-		return 1, "", true
-	}
-	raw, err := base64.RawURLEncoding.DecodeString(token)
-	if err != nil || len(raw) < 4 {
-		return 0, "", false
-	}
-	id = binary.BigEndian.Uint32(raw)
-	return id, string(raw[4:]), id > 0
 }
 
 // ListDeviations gathers the distinct deviations of all shards. If several shards have the

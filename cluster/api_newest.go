@@ -3,8 +3,8 @@ package cluster
 import (
 	"context"
 	"slices"
-	"strings"
-	"sync"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
@@ -12,81 +12,130 @@ import (
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/query"
 )
 
-// newestAtOnce bounds how many shards a list asks concurrently for their latest instances.
-// It also bounds the answers in memory, whatever the number of shards.
-const newestAtOnce = 8
-
-// listNewest merges the latest instances of all shards. The answer has no next page.
-func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest, shards uint32) (*spexv1.ListInstancesResponse, error) {
-	var (
-		work    sync.WaitGroup
-		mu      sync.Mutex // guards resp and refused
-		resp    = &spexv1.ListInstancesResponse{}
-		refused error
-	)
-	ctx, cancel := answerContext(ctx)
-	defer cancel()
-	places := make(chan struct{}, newestAtOnce)
-	for id := range shards {
-		places <- struct{}{}
-		work.Go(func() {
-			defer func() { <-places }()
-			list, err := n.newestOf(ctx, id+1, req)
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case err != nil && refusesFilter(err):
-				refused = err
-			case err != nil:
-				resp.Failures = append(resp.Failures, &spexv1.ShardFailure{Shard: id + 1, Error: api.ErrorDetail(err)})
-			default:
-				addList(resp, list)
-				sortNewest(resp.Instances, req.GetOrder())
-				if size := int(req.GetPageSize()); len(resp.Instances) > size {
-					clear(resp.Instances[size:])
-					resp.Instances = resp.Instances[:size]
-				}
-			}
-		})
+// listNewest merges the latest instances of all shards. It asks all of them for what follows one place, again and
+// again, until the page is full or the time of the call is nearly over. A place holds for every slot, so splits
+// between two rounds or two pages do not matter.
+func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
+	cluster := n.catalog.machine.Cluster()
+	if cluster.Shards == 0 {
+		return nil, n.unavailable("this node does not have the catalog yet: try again, or ask another node")
 	}
-	work.Wait()
-	if refused != nil {
-		return nil, refused
-	}
-	slices.SortFunc(resp.Failures, func(a, b *spexv1.ShardFailure) int { return int(a.GetShard()) - int(b.GetShard()) })
-	slices.SortFunc(resp.Reads, func(a, b *spexv1.ReadInfo) int { return int(a.GetShard()) - int(b.GetShard()) })
-	return resp, nil
-}
-
-// newestOf reads the latest instances of one shard. A node of an older release ignores the
-// requested order and returns the first page by id. If that answer has a next page,
-// newestOf fails; if not, the answer has all instances of the shard, and any order is fine.
-func (n *Node) newestOf(ctx context.Context, id uint32, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
-	call, cancel := callctx.WithShare(ctx, 1, listShare)
-	defer cancel()
-	answer, err := n.router.read(call, id, stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_List{List: req}})
+	at, err := parseTimeToken(req.GetPageToken())
 	if err != nil {
 		return nil, err
 	}
-	if answer.GetList().GetNextPageToken() != "" {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "a node of shard %d cannot list instances by time: it runs an older release", id)
+	m := &timeMerge{order: req.GetOrder(), size: int(req.GetPageSize()), at: at, page: &spexv1.ListInstancesResponse{}}
+	// The hash gives each shard about the same part of a page. A node of an earlier release cannot go on, so it is asked for all.
+	if m.each = m.size; cluster.FeatureLevel >= fsm.LevelDisk {
+		m.each = min(m.size, 2*m.size/int(cluster.Shards)+20)
 	}
-	return answer.GetList(), nil
+	paced, cancel := answerContext(ctx)
+	defer cancel()
+	for {
+		call, cancel := callctx.WithShare(ctx, 1, listShare)
+		answers := n.router.onAll(call, stale(req.GetConsistency()), func() *peerv1.ForwardRequest { return listRequest(req, api.FormatPlace(m.at), m.each) })
+		cancel()
+		more, err := m.add(answers)
+		full := len(m.page.Instances) == m.size
+		switch {
+		case err != nil:
+			return nil, err
+		case !more || full && !req.GetPaged():
+			return m.page, nil
+		case req.GetPaged() && (full || enoughForOneCall(m.page) || len(m.page.Failures) > 0 || paced.Err() != nil):
+			m.page.NextPageToken, m.page.ReachedTime = timeToken(m.at), timestamppb.New(m.at.At)
+			return m.page, nil
+		case paced.Err() != nil:
+			return nil, tooManyToSort()
+		}
+	}
 }
 
-// sortNewest puts the latest instances first, and those of the same time in the order of
-// their ids.
-func sortNewest(list []*spexv1.Instance, order spexv1.InstanceOrder) {
-	slices.SortFunc(list, func(a, b *spexv1.Instance) int {
-		ta, tb := a.GetUpdatedAt(), b.GetUpdatedAt()
-		if order == spexv1.InstanceOrder_INSTANCE_ORDER_CREATED {
-			ta, tb = a.GetCreatedAt(), b.GetCreatedAt()
+func tooManyToSort() error {
+	return fsm.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "there are more instances than the call could examine in time: set paged, ask for one specification or state, or give the call more time")
+}
+
+// timeMerge makes one page in the order of time from the pages of the shards.
+type timeMerge struct {
+	order spexv1.InstanceOrder
+	// size is that of the page, and each that of the page of a shard.
+	size, each int
+	// at is the place up to which page has the instances of all shards that answered.
+	at   fsm.Place
+	page *spexv1.ListInstancesResponse
+}
+
+// add takes what the shards have after m.at, up to the first place at which one of them has stopped: beyond it, that
+// shard may have more. It reports whether the list goes on.
+func (m *timeMerge) add(answers []partAnswer) (more bool, err error) {
+	var found []*spexv1.Instance
+	var end fsm.Place
+	m.page.Reads = nil // those of the last round stand for all
+	for _, a := range answers {
+		list := a.resp.GetList()
+		reached, stopped, err := m.reach(a)
+		if refusesFilter(err) {
+			return false, err
 		}
-		if later := tb.AsTime().Compare(ta.AsTime()); later != 0 {
-			return later
+		if err != nil {
+			m.fail(a.shard, err)
+			continue
 		}
-		return strings.Compare(a.GetId(), b.GetId())
+		if stopped && (!more || query.ComparePlaces(reached, end) < 0) {
+			end, more = reached, true
+		}
+		found = append(found, list.GetInstances()...)
+		addExamined(m.page, list)
+	}
+	found = slices.DeleteFunc(found, func(in *spexv1.Instance) bool {
+		return query.ComparePlaces(m.placeOf(in), m.at) <= 0 || more && query.ComparePlaces(m.placeOf(in), end) > 0
 	})
+	slices.SortFunc(found, m.compare)
+	if room := m.size - len(m.page.Instances); len(found) > room {
+		found, end, more = found[:room], m.placeOf(found[room-1]), true
+	}
+	m.page.Instances, m.at = append(m.page.Instances, found...), end
+	return more, nil
+}
+
+// reach returns the place at which a shard has stopped, if it has.
+func (m *timeMerge) reach(a partAnswer) (at fsm.Place, stopped bool, err error) {
+	list := a.resp.GetList()
+	switch {
+	case a.err != nil:
+		return at, false, a.err
+	case list.GetReachedTime() != nil:
+		at, err = api.ParsePlace(list.GetNextPageToken())
+		return at, true, err
+	case list.GetNextPageToken() != "": // the node ignores the order, and has sent its first page by id
+		return at, false, olderNode(a.shard, "list instances by time")
+	case len(list.GetInstances()) < m.each:
+		return at, false, nil
+	}
+	// A node that ignores the place sends its latest instances, and does not say whether it has more.
+	if at = m.placeOf(slices.MaxFunc(list.GetInstances(), m.compare)); query.ComparePlaces(at, m.at) <= 0 {
+		return at, false, olderNode(a.shard, "continue a list in the order of time")
+	}
+	return at, true, nil
+}
+
+func (m *timeMerge) fail(id uint32, err error) {
+	i, known := slices.BinarySearchFunc(m.page.Failures, id, func(f *spexv1.ShardFailure, id uint32) int { return int(f.GetShard()) - int(id) })
+	if !known {
+		m.page.Failures = slices.Insert(m.page.Failures, i, shardFailure(id, err))
+	}
+}
+
+func (m *timeMerge) placeOf(in *spexv1.Instance) fsm.Place {
+	if m.order == spexv1.InstanceOrder_INSTANCE_ORDER_CREATED {
+		return fsm.Place{At: in.GetCreatedAt().AsTime(), ID: in.GetId()}
+	}
+	return fsm.Place{At: in.GetUpdatedAt().AsTime(), ID: in.GetId()}
+}
+
+func (m *timeMerge) compare(a, b *spexv1.Instance) int {
+	return query.ComparePlaces(m.placeOf(a), m.placeOf(b))
 }

@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/callctx"
@@ -34,47 +36,36 @@ func refusesFilter(err error) bool {
 // DeleteMatching goes through the shards in order. It returns when it has finished all of
 // them, or when it has done enough for one call.
 func (n *Node) DeleteMatching(ctx context.Context, req *spexv1.DeleteMatchingRequest) (*spexv1.DeleteMatchingResponse, error) {
-	shards := n.catalog.machine.Cluster().Shards
-	if shards == 0 {
-		return nil, n.unavailable("this node does not have the catalog yet: try again, or ask another node")
-	}
 	if _, err := api.Selection(&n.queries, req); err != nil {
 		return nil, err
 	}
-	id, after, ok := parseListToken(req.GetPageToken())
-	if !ok || id > shards {
-		return nil, api.BadPageToken()
+	w, err := n.beginWalk(ctx, req.GetPageToken())
+	if err != nil {
+		return nil, err
 	}
 	resp := &spexv1.DeleteMatchingResponse{}
 	paced, cancel := answerContext(ctx)
 	defer cancel()
-	for id <= shards {
-		page := &spexv1.DeleteMatchingRequest{
-			Namespace: req.GetNamespace(), Spec: req.GetSpec(), State: req.GetState(),
-			Where: req.GetWhere(), StuckNanos: req.GetStuckNanos(), DryRun: req.GetDryRun(), PageToken: after,
-		}
+	for !w.done() {
+		id, page := w.shard(), proto.CloneOf(req)
+		page.PageToken = w.after()
 		call, cancel := callctx.WithShare(ctx, 1, listShare)
-		answer, err := n.router.onShard(call, id, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_DeleteMatching{DeleteMatching: page}})
+		answer, err := w.ask(call, false, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_DeleteMatching{DeleteMatching: page}})
 		cancel()
-		// After the first deletion, the answer must report what was deleted. So the error
-		// is listed among the failures in the answer.
-		if err != nil && refusesFilter(err) && resp.Deleted == 0 {
-			return nil, err
-		}
-		after = answer.GetDeleteMatching().GetNextPageToken()
-		if err != nil {
-			resp.Failures = append(resp.Failures, &spexv1.ShardFailure{Shard: id, Error: api.ErrorDetail(err)})
-		} else {
+		switch {
+		case err == nil:
 			addDeletions(resp, answer.GetDeleteMatching())
+			w.advance(answer.GetDeleteMatching().GetNextPageToken())
+		case refusesFilter(err) && resp.Deleted == 0:
+			return nil, err
+		default: // after the first deletion, the answer must report what was deleted
+			resp.Failures = append(resp.Failures, shardFailure(id, err))
 		}
-		if after == "" {
-			id++
-		}
-		if id <= shards && (resp.Examined >= maxCallExamined || paced.Err() != nil) {
-			resp.NextPageToken = listToken(id, after)
+		if resp.Examined >= maxCallExamined || paced.Err() != nil {
 			break
 		}
 	}
+	resp.NextPageToken = w.token()
 	if resp.Deleted > 0 { // the expression often has personal data, so the log does not get it
 		n.audit(ctx, "a caller deleted instances by an expression", "namespace", req.GetNamespace(), "deleted", resp.Deleted)
 	}
@@ -124,12 +115,14 @@ func (r *replica) serveDeleteMatching(ctx context.Context, principal string, req
 		return nil, inDoubt(err)
 	}
 	for _, a := range applied {
-		if a.Result.Err != nil {
+		switch e := api.ErrorOf(a.Result.Err); {
+		case e != nil && e.MovedTo != 0: // the shard was split meanwhile, and the walk comes to the instance again
+			resp.Matched--
+		case a.Result.Err != nil:
 			return nil, inDoubt(a.Result.Err)
-		}
-		if a.Result.Value.(*fsm.DeleteResult).Deleted {
+		case a.Result.Value.(*fsm.DeleteResult).Deleted:
 			resp.Deleted++
-		} else {
+		default:
 			resp.MovedOn++
 		}
 	}

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"encoding/base64"
-	"errors"
 	"strconv"
 	"time"
 
@@ -13,9 +12,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/broken"
 	"github.com/spexio/spex/internal/callctx"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/query"
 	"github.com/spexio/spex/shard"
 )
 
@@ -136,22 +133,6 @@ func (historyTokens) Open(token string) (incarnation, seq uint64, ok bool) {
 		}
 	}
 	return 0, 0, false
-}
-
-// serveList returns one page of this shard. The token is the last id of the previous page. A
-// list that is ordered by time has only one page.
-func (r *replica) serveList(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
-	info, err := r.prepareRead(ctx, req.GetConsistency(), 0)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := answerContext(ctx)
-	defer cancel()
-	resp, err := r.reader(ctx, req.GetNamespace()).List(ctx, req, req.GetPageToken(), info)
-	if errors.Is(err, query.ErrStopped) {
-		return nil, fsm.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "shard %d has more instances than it could examine in time: ask for one specification or state, or give the call more time", r.id)
-	}
-	return resp, err
 }
 
 // serveDeviations returns as many deviations as fit into one answer, the most frequent

@@ -52,6 +52,9 @@ func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*p
 	case *peerv1.ForwardRequest_List:
 		resp, err := r.serveList(ctx, kind.List)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_List{List: resp}}, err
+	case *peerv1.ForwardRequest_Count:
+		resp, err := r.serveCount(ctx, kind.Count)
+		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Count{Count: resp}}, err
 	case *peerv1.ForwardRequest_Deviations:
 		resp, err := r.serveDeviations(ctx, kind.Deviations)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Deviations{Deviations: resp}}, err

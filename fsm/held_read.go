@@ -40,7 +40,10 @@ func (s *Shard) Uninitialised(namespace, after, through string, before time.Time
 			return false
 		}
 		first := time.Unix(0, h.steps[0].at)
-		if rec := s.records.peek(h.key); h.key.ID != after && first.Before(before) && (rec == nil || rec.live == nil) {
+		if h.key.ID == after || !first.Before(before) {
+			return true
+		}
+		if rec := s.records.peek(h.key); rec == nil || rec.live == nil {
 			list = append(list, &InstanceView{Key: h.key, CreatedAt: first, UpdatedAt: first, Conformance: conformance.Pending, Held: s.heldViews(rec, h.key)})
 		}
 		return true

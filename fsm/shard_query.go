@@ -65,9 +65,14 @@ func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
 	last, more = s.find(q, func(hits []hit) {
 		for _, h := range hits {
 			if r := s.records.recordOf(h.cached); r != nil {
-				list = append(list, Candidate{s.addDeadlines(s.viewOf(r), r.live), s.endingOf(s.spec(r.spec), r.live.state) >= doubtful})
+				list = append(list, s.candidate(r))
 			}
 		}
 	})
 	return list, last, more
+}
+
+// candidate describes a record that has an instance.
+func (s *Shard) candidate(r *record) Candidate {
+	return Candidate{s.addDeadlines(s.viewOf(r), r.live), s.endingOf(s.spec(r.spec), r.live.state) >= doubtful}
 }

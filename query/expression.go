@@ -3,7 +3,6 @@ package query
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"cel.dev/cel-go/cel"
 	celast "cel.dev/cel-go/common/ast"
 	celcost "cel.dev/cel-go/common/cost"
-	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
@@ -115,10 +113,7 @@ func Names() []string {
 type Expression struct {
 	source  string
 	program cel.Program
-	// offModel is set if no instance can match that never left its model.
-	offModel bool
-	// overdue is set if only overdue instances can match.
-	overdue bool
+	needs   needs
 }
 
 // environment is created once, since that takes milliseconds. It is immutable.
@@ -173,20 +168,7 @@ func Compile(source string) (*Expression, error) {
 		// as 1/0.
 		return nil, &Error{Line: 1, Column: 1, Problem: err.Error()}
 	}
-	return &Expression{source: source, program: program, offModel: needs(native.Expr(), "off_model"), overdue: needs(native.Expr(), "overdue")}, nil
-}
-
-// needs reports whether an expression is false wherever a variable is false: it is that variable, or has it as a part
-// that && joins.
-func needs(e celast.Expr, variable string) bool {
-	switch e.Kind() {
-	case celast.IdentKind:
-		return e.AsIdent() == variable
-	case celast.CallKind:
-		call := e.AsCall()
-		return call.FunctionName() == operators.LogicalAnd && slices.ContainsFunc(call.Args(), func(part celast.Expr) bool { return needs(part, variable) })
-	}
-	return false
+	return &Expression{source: source, program: program, needs: needsOf(native.Expr())}, nil
 }
 
 // position returns where a part of the expression begins, counted from 1.

@@ -13,6 +13,16 @@ import (
 	"github.com/spexio/spex/fsm"
 )
 
+// latestFirst sorts by time alone.
+func latestFirst(created bool) func(a, b *fsm.InstanceView) int {
+	return func(a, b *fsm.InstanceView) int {
+		if created {
+			return b.CreatedAt.Compare(a.CreatedAt)
+		}
+		return b.UpdatedAt.Compare(a.UpdatedAt)
+	}
+}
+
 // TestNewestIsTheHeadOfAllSorted: whatever happened to the instances, and whatever is selected,
 // Newest returns the first elements of the sorted list of all selected instances.
 func TestNewestIsTheHeadOfAllSorted(t *testing.T) {
@@ -41,8 +51,7 @@ func TestNewestIsTheHeadOfAllSorted(t *testing.T) {
 		if err != nil || all.More {
 			t.Fatal(all.More, err)
 		}
-		l := latest{created: created}
-		slices.SortStableFunc(all.Matched, func(a, b *fsm.InstanceView) int { return l.time(b).Compare(l.time(a)) })
+		slices.SortStableFunc(all.Matched, latestFirst(created))
 		all.Matched = all.Matched[:min(limit, len(all.Matched))]
 
 		got, err := s.Newest(m.Shard, m.now, created, limit, never)
@@ -65,8 +74,8 @@ func TestNewestWithIdsThatGrowWithTime(t *testing.T) {
 		t.Errorf("got %v after %d of %d instances, %v", ids(got), got.Examined, instances, err)
 	}
 	one := selecting(t, "true")
-	one.Spec = "order" // these may be few, or as here many
-	if got, err = one.Newest(m.Shard, m.now, false, 3, never); err != nil || strings.Join(ids(got), " ") != "i2999 i2998 i2997" || got.Examined > few+50 {
+	one.Spec = "order"
+	if got, err = one.Newest(m.Shard, m.now, false, 3, never); err != nil || strings.Join(ids(got), " ") != "i2999 i2998 i2997" || got.Examined > 50 {
 		t.Errorf("of one specification: got %v after %d of %d instances, %v", ids(got), got.Examined, instances, err)
 	}
 }
@@ -85,7 +94,7 @@ func TestNewestLooksAtLittle(t *testing.T) {
 		t.Errorf("got %v after %d of %d instances, %v", ids(got), got.Examined, instances, err)
 	}
 	looks := 0
-	_, err = selecting(t, "").Newest(m.Shard, begun, true, 3, func() bool { looks++; return looks > 2 })
+	_, err = selecting(t, "seq > 1").Newest(m.Shard, begun, true, 3, func() bool { looks++; return looks > 2 })
 	if !errors.Is(err, ErrStopped) {
 		t.Errorf("a search that was stopped: %v", err)
 	}

@@ -42,15 +42,18 @@ type Selection struct {
 	// a step that has been held for longer than Stuck. The fields other than Namespace and Stuck
 	// cannot apply to such identifiers, and must be empty.
 	Uninitialised bool
+	// Budget, when above 0, lowers MaxExamined.
+	Budget int
 }
 
-// Page is the result of one call of Examine or Newest.
+// Page is the result of one call of Examine, Latest or Newest.
 type Page struct {
 	// Matched has the selected instances. Examine lists them in the order of their ids, and
-	// Newest lists the latest first.
+	// the others list the latest first.
 	Matched []*fsm.InstanceView
-	// Last is the id after which the next page continues, if More is set.
+	// Last is the id after which the next page continues, if More is set. In the order of time, At is its time.
 	Last string
+	At   time.Time
 	More bool
 	// Examined is the number of instances that were checked against Where or Stuck.
 	Examined int
@@ -63,12 +66,12 @@ type Page struct {
 // filters reports whether the instances must be examined one by one.
 func (s *Selection) filters() bool { return s.Where != nil || s.Stuck > 0 || s.Specs != nil }
 
-// offModel reports whether Where can only match instances that have left their model. There are few of them, and a
-// machine finds them without evaluating anything.
-func (s *Selection) offModel() bool { return s.Where != nil && s.Where.offModel }
-
-// overdue is like offModel, for overdue instances.
-func (s *Selection) overdue() bool { return s.Where != nil && s.Where.overdue }
+func (s *Selection) budget() int {
+	if s.Budget > 0 {
+		return min(s.Budget, MaxExamined)
+	}
+	return MaxExamined
+}
 
 // Examine returns up to limit selected instances of a machine after the given id. It measures
 // ages against now, or against the machine's own time if that is later. It examines a bounded
@@ -77,16 +80,14 @@ func (s *Selection) overdue() bool { return s.Where != nil && s.Where.overdue }
 //
 // An instance that matches from the first page to the last is found exactly once, whatever
 // happens between the pages, since the pages are in the order of the ids. The error wraps
-// ErrCost.
+// ErrCost, or is that of a machine that could not read its instances.
 func (s *Selection) Examine(m *fsm.Shard, now time.Time, after string, limit int, stop func() bool) (Page, error) {
-	if t := m.Time(); t.After(now) {
-		now = t
-	}
-	page, err := s.examine(m, now, after, limit, stop)
+	f := s.finder(m, now, byID)
+	page, err := f.fill(f.withWaiting(f.search), fsm.Place{ID: after}, limit, stop)
 	if err == nil && s.Uninitialised && s.Stuck > 0 && s.Where == nil && s.Spec == "" && s.State == "" && s.Prefix == "" && s.Specs == nil {
-		s.addUninitialised(&page, m, now, after, limit)
+		s.addUninitialised(&page, m, f.now, after, limit)
 	}
-	return page, err
+	return f.checked(page, err)
 }
 
 // addUninitialised adds the identifiers without an instance to a page, which stays in the order
@@ -107,64 +108,6 @@ func (s *Selection) addUninitialised(page *Page, m *fsm.Shard, now time.Time, af
 		page.Matched = page.Matched[:limit]
 		page.Last, page.More = page.Matched[limit-1].Key.ID, true
 	}
-}
-
-func (s *Selection) examine(m *fsm.Shard, now time.Time, after string, limit int, stop func() bool) (Page, error) {
-	page, cost, bytes := Page{Last: s.begin(after)}, uint64(0), 0
-	for {
-		want := min(chunk, limit-len(page.Matched))
-		if s.filters() {
-			want = chunk
-		}
-		list, last, more := m.Search(s.Namespace, s.Spec, s.State, page.Last, fsm.Only{OffModel: s.offModel(), Overdue: s.overdue()}, want)
-		list, more = s.within(list, last, more)
-		for _, c := range list {
-			if bytes >= MaxPageBytes || page.Examined > 0 && (len(page.Matched) == limit || page.Examined >= MaxExamined || cost >= MaxPageCost || stop()) {
-				page.More = true
-				return page, nil
-			}
-			ok, used, err := s.matches(c, now, &page)
-			if err != nil {
-				return Page{}, fmt.Errorf("%w (at the instance %q)", err, c.Key.ID)
-			}
-			cost += used
-			page.Last = c.Key.ID
-			if ok {
-				page.Matched = append(page.Matched, c.InstanceView)
-				bytes += MetaBytes(c.Meta)
-			}
-		}
-		if last != "" {
-			page.Last = last
-		}
-		page.More = more
-		// If the machine returned fewer instances than requested although it has more, it has
-		// read enough for one page.
-		if !more || len(page.Matched) == limit || len(list) < want || stop() {
-			return page, nil
-		}
-	}
-}
-
-// begin returns the id after which the ids with the prefix come, or after if that is later. No id comes between this
-// one and the prefix, since ids are valid UTF-8.
-func (s *Selection) begin(after string) string {
-	if s.Prefix == "" {
-		return after
-	}
-	last := len(s.Prefix) - 1
-	return max(after, s.Prefix[:last]+string([]byte{s.Prefix[last] - 1, 0xff}))
-}
-
-// within cuts off the instances after those with the prefix. last is the id up to which the machine was examined.
-func (s *Selection) within(list []fsm.Candidate, last string, more bool) ([]fsm.Candidate, bool) {
-	if s.Prefix == "" || last == "" || strings.HasPrefix(last, s.Prefix) {
-		return list, more
-	}
-	for len(list) > 0 && !strings.HasPrefix(list[len(list)-1].Key.ID, s.Prefix) {
-		list = list[:len(list)-1]
-	}
-	return list, false
 }
 
 // MetaBytes returns the size of the meta data of an instance.

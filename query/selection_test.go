@@ -114,16 +114,16 @@ func TestSelections(t *testing.T) {
 		examined, unevaluated int
 	}{
 		{"everything", selecting(t, ""), 0, "a b c", 0, 0},
-		{"by state", selecting(t, `state == "paid"`), 0, "b", 3, 0},
-		{"by age", selecting(t, `age > duration("1h")`), 0, "a", 3, 0},
+		{"by state", selecting(t, `state == "paid"`), 0, "b", 1, 0},
+		{"by age", selecting(t, `age > duration("1h")`), 0, "a", 1, 0},
 		{"by a time", selecting(t, `updated == timestamp("2026-01-01T01:00:00Z")`), 0, "b c", 3, 0},
 		{"by meta, of which one has none", selecting(t, `meta.customer == "acme"`), 0, "a", 3, 1},
 		{"the same, asking before", selecting(t, `has(meta.customer) && meta.customer == "acme"`), 0, "a", 3, 0},
 		{"terminal", selecting(t, `terminal`), 0, "c", 3, 0},
-		{"stuck", selecting(t, ""), 10 * time.Minute, "a b", 3, 0},
-		{"stuck for long", selecting(t, ""), time.Hour, "a", 3, 0},
-		{"at exactly the age", selecting(t, ""), 30 * time.Minute, "a", 3, 0},
-		{"stuck, and more", selecting(t, `seq == 2`), 10 * time.Minute, "b", 3, 0},
+		{"stuck", selecting(t, ""), 10 * time.Minute, "a b", 2, 0},
+		{"stuck for long", selecting(t, ""), time.Hour, "a", 1, 0},
+		{"at exactly the age", selecting(t, ""), 30 * time.Minute, "a", 2, 0},
+		{"stuck, and more", selecting(t, `seq == 2`), 10 * time.Minute, "b", 2, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := *tc.s

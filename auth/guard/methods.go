@@ -64,6 +64,8 @@ var Methods = map[string]Method{
 	spexv1.ModelService_ListModelHistory_FullMethodName: {Role: auth.Reader, Place: Named},
 	spexv1.ModelService_GetGraph_FullMethodName:         {Role: auth.Reader, Place: Named},
 
+	spexv1.CountService_CountInstances_FullMethodName: {Role: auth.Reader, Place: Filtered},
+
 	spexv1.ErasureService_EraseInstances_FullMethodName: {Role: auth.Owner, Place: Filtered},
 	spexv1.ErasureService_GetErasure_FullMethodName:     {Role: auth.Owner, Place: Filtered},
 

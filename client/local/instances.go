@@ -136,13 +136,16 @@ func (e *engine) GetHistory(_ context.Context, req *spexv1.GetHistoryRequest) (*
 	return resp, clientError(err)
 }
 
-// ListInstances returns a page of the instances, in the order of their ids. The page token
-// has the last id of the previous page. A list in the order of time has only one page.
+// ListInstances returns a page of the instances, in the order of their ids or of time.
 func (e *engine) ListInstances(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
 	if err := api.CheckList(req); err != nil {
 		return nil, clientError(err)
 	}
-	after, err := openToken(listToken, req.PageToken)
+	kind := byte(listToken)
+	if req.Order != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
+		kind = timeToken
+	}
+	after, err := openToken(kind, req.PageToken)
 	if err != nil {
 		return nil, clientError(err)
 	}
@@ -157,6 +160,6 @@ func (e *engine) ListInstances(ctx context.Context, req *spexv1.ListInstancesReq
 	if err != nil {
 		return nil, clientError(err)
 	}
-	resp.NextPageToken = sealNext(listToken, resp.NextPageToken)
+	resp.NextPageToken = sealNext(kind, resp.NextPageToken)
 	return resp, nil
 }

@@ -15,6 +15,7 @@ import (
 const (
 	historyToken  = 'h'
 	listToken     = 'l'
+	timeToken     = 't'
 	deletionToken = 'd'
 )
 

@@ -220,6 +220,7 @@ var hostileCommands = map[string][]string{
 	"spex cluster upgrade":      {},
 	"spex deviations":           {},
 	"spex diff":                 {"FILE", "MODEL"},
+	"spex instance count":       {},
 	"spex instance delete":      {"a"},
 	"spex instance erase":       {"a"},
 	"spex instance get":         {"a"},

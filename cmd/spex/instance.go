@@ -37,6 +37,7 @@ func newInstanceCommand(a *cli.App) *cobra.Command {
 		newInstanceMockCommand(a),
 		newInstanceGetCommand(a),
 		newInstanceListCommand(a),
+		newInstanceCountCommand(a),
 		newInstanceDeleteCommand(a),
 		newInstanceEraseCommand(a),
 	)

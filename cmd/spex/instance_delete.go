@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -84,7 +86,15 @@ func deleteInstance(ctx context.Context, a *cli.App, c *client.Client, id string
 // deleteMatching deletes the instances that filter selects. It shows the result even if some could not
 // be deleted.
 func deleteMatching(ctx context.Context, a *cli.App, c *client.Client, filter client.DeleteFilter) error {
+	var sofar atomic.Pointer[client.Deletion]
+	sofar.Store(&client.Deletion{})
+	filter.Progress = func(d client.Deletion) { sofar.Store(&d) }
+	progress := a.StartProgress(func() string {
+		d := sofar.Load()
+		return fmt.Sprintf("%s examined, %d match, %d deleted", cli.Plural(d.Examined, "instance"), d.Matched, d.Deleted)
+	})
 	done, err := c.DeleteMatching(ctx, filter)
+	progress.Stop()
 	var partial *client.PartialError
 	var unevaluated *client.UnevaluatedError
 	known := errors.As(err, &partial)
@@ -117,7 +127,7 @@ func deleteMatching(ctx context.Context, a *cli.App, c *client.Client, filter cl
 
 func drawDeletedMatching(w io.Writer, out deletedMatchingJSON) {
 	if out.DryRun {
-		cli.Printf(w, "%d of %s match; nothing is deleted without --yes\n", out.Matched, cli.Plural(out.Examined, "instance"))
+		cli.Printf(w, "%d of %s match; nothing is deleted without --yes\n", out.Matched, cli.Plural(out.Examined, "examined instance"))
 		return
 	}
 	cli.Printf(w, "deleted %s\n", cli.Plural(out.Deleted, "instance"))

@@ -27,8 +27,10 @@ func newInstanceListCommand(a *cli.App) *cobra.Command {
 		Use:   "list",
 		Short: "List instances, by id or with the latest first",
 		Long: `List instances, ordered by shard and then by id. --sort updated puts the instance with
-the latest step first, --sort created the one that began last; both read all instances
-of the cluster.
+the latest step first, --sort created the one that began last.
+
+Indexes answer --spec, --state, --prefix, --stuck and --sort. A search for anything else,
+such as metadata, reads the instances page by page, and shows its progress on a terminal.
 
 --where takes a CEL expression over the instance: id, spec, spec_version, state, seq,
 meta, created, updated, age (since the last step), conformance (the worst one of its
@@ -47,11 +49,8 @@ those in terminal states.`,
 				return cli.Usagef("--limit must not be negative: 0 means all")
 			}
 			order, known := listOrders[sort]
-			switch {
-			case !known:
+			if !known {
 				return cli.Usagef("--sort %q: use id, updated or created", sort)
-			case sort != "id" && limit > client.MaxPage:
-				return cli.Usagef("--limit must not be above %d with --sort %s", client.MaxPage, sort)
 			}
 			filter.Limit, filter.Order = limit, order
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
@@ -71,6 +70,9 @@ those in terminal states.`,
 
 func listInstances(ctx context.Context, a *cli.App, c *client.Client, filter client.ListFilter) error {
 	out := newInstanceList(a, filter.Order)
+	filter.Progress = &out.progress
+	out.showProgress()
+	defer out.hideProgress()
 	var partial *client.PartialError
 	var unevaluated *client.UnevaluatedError
 	for i, err := range c.List(ctx, filter) {
@@ -84,6 +86,7 @@ func listInstances(ctx context.Context, a *cli.App, c *client.Client, filter cli
 			return err
 		}
 	}
+	out.hideProgress()
 	if out.n == 0 {
 		warnUnknownSpec(ctx, a, c, filter.Spec)
 	}
@@ -107,6 +110,34 @@ type instanceList struct {
 	table *cli.Table
 	at    func(i instanceJSON) time.Time
 	n     int
+
+	progress client.ListProgress
+	// drawn is the line of progress, while there is one.
+	drawn interface{ Stop() }
+}
+
+// showProgress draws a line on a terminal while the list takes long.
+func (l *instanceList) showProgress() {
+	if l.json != nil && l.a.StdoutTTY { // JSON is printed at any time, and would run into the line
+		return
+	}
+	l.drawn = l.a.StartProgress(func() string {
+		line := "searching"
+		if n := l.progress.Examined(); n > 0 {
+			line += ": " + cli.Plural(n, "instance") + " examined"
+		}
+		if at := l.progress.Reached(); !at.IsZero() {
+			line += ", back to " + cli.ShowSecond(at)
+		}
+		return line
+	})
+}
+
+func (l *instanceList) hideProgress() {
+	if l.drawn != nil {
+		l.drawn.Stop()
+		l.drawn = nil
+	}
 }
 
 func newInstanceList(a *cli.App, order spexv1.InstanceOrder) *instanceList {
@@ -131,6 +162,8 @@ func (l *instanceList) add(i instanceJSON) error {
 	if l.n%instancePage > 0 {
 		return nil
 	}
+	l.hideProgress()
+	defer l.showProgress()
 	return l.a.EmitText(l.table.WritePart)
 }
 

@@ -21,6 +21,7 @@ var jsonCommands = []jsonSection{
 	{"instance list", "[]main.instanceJSON", "It is ordered by shard and id, or with `--sort` the latest first.\n" +
 		"Instances for which `--where` has no value are missing; standard error has their number.\n" +
 		"With `--stuck` it also has identifiers that have only held steps: their `spec` and `state` are empty, and their `seq` is 0."},
+	{"instance count", "main.instanceCountsJSON", ""},
 	{"instance delete", "main.deletedJSON", ""},
 	{"instance delete --where", "main.deletedMatchingJSON", ""},
 	{"instance erase", "main.erasureJSON", ""},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -109,16 +110,26 @@ func instancesThatStay(ctx context.Context, c *client.Client, name string) strin
 	const fate = "and are judged as before; no new one can begin."
 	ctx, cancel := context.WithTimeout(ctx, countWithin)
 	defer cancel()
-	found, err := c.DeleteMatching(ctx, client.DeleteFilter{Spec: name, Where: "true", DryRun: true})
+	n, err := countInstancesOf(ctx, c, name)
 	switch {
-	case err != nil && found.Matched == 0:
+	case err != nil && n == 0:
 		return "Its instances, which could not be counted, stay " + fate
 	case err != nil:
-		return fmt.Sprintf("%d or more instances stay %s", found.Matched, fate)
-	case found.Matched == 0:
+		return fmt.Sprintf("%d or more instances stay %s", n, fate)
+	case n == 0:
 		return "It has no instances."
-	case found.Matched == 1:
+	case n == 1:
 		return "1 instance stays and is judged as before; no new one can begin."
 	}
-	return fmt.Sprintf("%d instances stay %s", found.Matched, fate)
+	return fmt.Sprintf("%d instances stay %s", n, fate)
+}
+
+// countInstancesOf returns how many instances a specification has, and with an error how many at least.
+func countInstancesOf(ctx context.Context, c *client.Client, name string) (uint64, error) {
+	counts, err := c.Count(ctx, client.CountFilter{Spec: name, Limit: 1})
+	if !errors.Is(err, client.ErrFeatureLevel) {
+		return counts.GetInstances(), err
+	}
+	found, err := c.DeleteMatching(ctx, client.DeleteFilter{Spec: name, Where: "true", DryRun: true})
+	return found.Matched, err
 }

@@ -77,6 +77,7 @@ export const api = {
   accept: (name, body) => call('POST', `${at('models', name)}/accept`, body),
   reject: (name, body) => call('POST', `${at('models', name)}/reject`, body),
   instances: (fields, signal) => call('GET', `${space()}/instances${query(fields)}`, null, signal),
+  counts: (fields, signal) => call('GET', `${space()}/instances:count${query(fields)}`, null, signal),
   steps: (id, fields, signal) => call('GET', `${at('instances', id)}/history${query(fields)}`, null, signal),
   status: signal => call('GET', 'v1/cluster/status', null, signal),
   caller: signal => call('GET', 'v1/caller', null, signal),

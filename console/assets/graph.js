@@ -24,12 +24,14 @@ function path(points) {
   return `M${points[0]} ${points[1]}C${[...points.slice(2, -4), cx - dx, cy - dy, x - dx, y - dy].join(' ')}`;
 }
 
-// badge draws a text on the upper right corner of a state, as far as the picture has room there.
-function badge(g, { state, text, href }) {
+// badge draws a text on the upper right corner of a state, or a tally on the upper left one, as far as the picture has room there.
+function badge(g, { state, text, label = text, href, tally }) {
   const s = g.states.find(one => one.name === state);
   if (!s) return null;
-  const width = 7.5 * text.length + 14, x = Math.min(s.x + s.width / 2 - 16, g.width - width), y = Math.max(0, s.y - s.height / 2 - 17);
-  return svg('a.badge', { href, 'data-key': state, 'aria-label': `${text} in ${visible(state)}` },
+  const width = 7.5 * text.length + 14, y = Math.max(0, s.y - s.height / 2 - (tally ? 12 : 17));
+  const x = tally ? Math.max(0, s.x - s.width / 2 + 12 - width) : Math.min(s.x + s.width / 2 - 16, g.width - width);
+  const said = `${label} in ${visible(state)}`;
+  return svg(tally ? 'a.tally' : 'a.badge', { href, 'data-key': tally ? ` ${state}` : state, 'aria-label': said }, svg('title', null, said),
     svg('rect', { x, y, width, height: 18, rx: 9 }), svg('text', { x: x + width / 2, y: y + 9 }, text));
 }
 
@@ -100,7 +102,7 @@ export const keyOf = (spec, fields, moves) => JSON.stringify([settings.namespace
 
 // graph returns a part of the graph of a model in a frame that scrolls and zooms. moves are all steps with their newest
 // counts; the places stay until there are other steps. fields select the part, said gets the answer.
-// badges are {state, text, href}.
+// badges are {state, text, href}, perhaps with tally and a label for those who do not see the picture.
 export function graph(spec, fields, moves, { tall = false, here = '', said = null, badges = [] } = {}) {
   const box = h('div.canvas', { tabindex: 0, role: 'group', 'aria-label': 'Graph' }, h('p.quiet', 'Drawing…'));
   let scale = 1, picture = null, natural = [1, 1];

@@ -96,7 +96,7 @@ async function load() {
     } else if (problem.status === 400) {
       shown = refused = address;
       main.replaceChildren(h('section.empty', null, h('h1', null, 'This cannot be answered'), h('p', null, name(sentence(problem.message))),
-        h('p', null, page.instead?.(params, problem) || h('a', { href: link(params.path.slice(0, 1)) }, 'Begin anew'))));
+        h('p', null, h('a', { href: link(params.path.slice(0, 1)) }, 'Begin anew'))));
     } else {
       lost(problem, fresh);
       again(mine);

@@ -53,12 +53,12 @@ const counted = 200;
 // It does not fail, since a page is useful without them.
 export async function loadOverdue(spec, selected, signal) {
   const where = `overdue && ${selected}`;
-  const found = await api.instances({ spec, where, page_size: counted, order: 'INSTANCE_ORDER_UPDATED' }, signal).catch(() => null);
-  const partial = !found || found.failures.length > 0 || found.instances.length === counted;
+  const found = await api.instances({ spec, where, page_size: counted, order: 'INSTANCE_ORDER_UPDATED', paged: true }, signal).catch(() => null);
+  const partial = !found || found.failures.length > 0 || found.instances.length === counted || Boolean(found.next_page_token);
   const badges = [...Map.groupBy(found?.instances || [], i => i.state)].map(([state, some]) => ({
     state, text: `${some.length}${partial ? '+' : ''} overdue`, href: link(['instances'], { spec, state, where }),
   }));
-  return { badges, partial, href: link(['instances'], { spec, where, by: 'id' }) };
+  return { badges, partial, href: link(['instances'], { spec, where }) };
 }
 
 // overdueNote leads to all overdue instances, also those in states that the graph leaves out.

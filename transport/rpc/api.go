@@ -263,6 +263,9 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	if shards, ok := backend.(Shards); ok {
 		spexv1.RegisterShardServiceServer(server, &shardServer{backend: shards})
 	}
+	if counts, ok := backend.(Counts); ok {
+		spexv1.RegisterCountServiceServer(server, &countServer{backend: counts})
+	}
 	if erasures, ok := backend.(Erasures); ok {
 		spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: erasures})
 	}

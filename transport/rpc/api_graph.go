@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/api/graph"
@@ -83,18 +84,38 @@ func (s *apiServer) countPending(ctx context.Context, req *spexv1.AcceptDeviatio
 			resp.Steps += d.GetCount()
 		}
 	}
-	sum := uint64(0)
+	if sum, ok := s.instancesIn(ctx, req.Namespace, req.Spec, states); ok {
+		resp.Instances = &sum
+	}
+}
+
+// instancesIn returns how many instances of a specification are in the states that are set. Where the counts of the
+// shards cannot tell, as with nodes of an earlier release, it has the instances looked at.
+func (s *apiServer) instancesIn(ctx context.Context, namespace, spec string, states map[string]bool) (sum uint64, ok bool) {
+	if backend, ok := s.backend.(Counts); ok {
+		counts, err := backend.CountInstances(ctx, &spexv1.CountInstancesRequest{
+			Namespace: namespace, Spec: spec, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Limit: api.MaxStateCounts,
+		})
+		if err == nil && len(counts.Failures) == 0 && !counts.Truncated && !slices.ContainsFunc(counts.States, (*spexv1.StateCount).GetOther) {
+			for _, c := range counts.States {
+				if states[c.State] {
+					sum += c.Instances
+				}
+			}
+			return sum, true
+		}
+	}
 	for state, named := range states {
 		for token, more := "", named; more; more = token != "" {
 			page, err := s.backend.DeleteMatching(ctx, &spexv1.DeleteMatchingRequest{
-				Namespace: req.Namespace, Spec: req.Spec, State: state, Where: "true", DryRun: true, PageToken: token,
+				Namespace: namespace, Spec: spec, State: state, Where: "true", DryRun: true, PageToken: token,
 			})
 			if err != nil || len(page.GetFailures()) > 0 {
-				return
+				return 0, false
 			}
 			sum += page.GetMatched()
 			token = page.GetNextPageToken()
 		}
 	}
-	resp.Instances = &sum
+	return sum, true
 }

@@ -6,21 +6,21 @@ import { count, number } from '../format.js';
 import { graph, keyOf, legend } from '../graph.js';
 import { many, moves } from '../charts.js';
 import { change, command, deviationLink, headline, link, mark, overflowed, quoted, step, styleOf, worst } from '../parts.js';
-import { linkOf, loadOverdue, overdueNote, ruleMark, statusOf, summary, violations } from '../rules.js';
+import { countBadges, countsNote, loadCounts } from '../counts.js';
+import { linkOf, ruleMark, statusOf, summary, violations } from '../rules.js';
 import { modeOf } from './overview.js';
 
 export const title = ({ path }) => path[1];
 const shownDeviations = 200;
 
 export async function load({ path, query }, signal) {
-  const [model, deviations, changes] = await Promise.all([
+  const [model, deviations, changes, counts] = await Promise.all([
     api.model(path[1], query.version, signal), api.deviations({ spec: path[1], spec_version: query.version, limit: shownDeviations, order: 'DEVIATION_ORDER_NEWEST' }, signal),
-    api.changes({ subject: path[1], limit: 20 }, signal).catch(() => ({ changes: [] })),
+    api.changes({ subject: path[1], limit: 20 }, signal).catch(() => ({ changes: [] })), loadCounts(path[1], signal),
   ]);
   const own = deviations.deviations.filter(d => d.spec_version === model.info.spec_version);
   const rules = deviations.rules.filter(r => r.spec_version === model.info.spec_version);
-  const overdue = await loadOverdue(path[1], `spec_version == ${model.info.spec_version}`, signal);
-  return { model, rules, overdue, deviations: own, more: deviations.truncated, overflow: deviations.overflow, others: deviations.deviations.length - own.length, changes: changes.changes };
+  return { model, rules, counts, deviations: own, more: deviations.truncated, overflow: deviations.overflow, others: deviations.deviations.length - own.length, changes: changes.changes };
 }
 
 const item = (href, content, n, sign = null) => h('li', { 'data-key': href + content.textContent }, sign, href ? h('a', { href }, content) : content, h('span', null, n));
@@ -38,7 +38,7 @@ const sentence = {
   deviations: g => `The deviations, how instances get there, and what follows most often: ${g.shown} of ${g.total} kinds of steps. Double-click a place to enlarge it.`,
 };
 
-export function view({ model, rules, overdue, deviations, more, overflow, others, changes }, { path, query }) {
+export function view({ model, rules, counts, deviations, more, overflow, others, changes }, { path, query }) {
   const spec = path[1], { info } = model;
   const all = moves(model, deviations);
   const views = all.length > many;
@@ -61,7 +61,7 @@ export function view({ model, rules, overdue, deviations, more, overflow, others
     h('div.split', null,
       h('div', null, views ? h('div.choice', null, choice('main', 'Main routes'), choice('deviations', 'Deviations'), choice('all', 'Everything')) : null,
         mode === 'deviations' && !deviations.length ? h('p.quiet', null, 'Nothing deviates.')
-          : graph(spec, fields, all, { tall: true, badges: overdue.badges, said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(), said, overdueNote(overdue)),
+          : graph(spec, fields, all, { tall: true, badges: countBadges(counts, spec, info.spec_version), said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(), said, countsNote(counts, spec)),
       h('aside', null,
         listed('Deviates', deviations.map(d => item(deviationLink(d), h('span', null, step(d.transition), d.rejection ? h('small', null, ' rejected') : null), number(d.count), mark(styleOf(d), ''))), true, more ? Math.max(info.deviations, deviations.length) : deviations.length),
         listed('Rules', rules.map(ruleItem), true),

@@ -1,0 +1,120 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/callctx"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/query"
+)
+
+// listShare bounds how long a list waits for one shard: the remaining time divided by
+// listShare. A shard that does not answer must leave time for the others.
+const listShare = 3
+
+// ListInstances goes through the shards in order until the page is full, or it has done enough for one call. It lists
+// a shard that does not answer among the failures, and continues with the next one.
+func (n *Node) ListInstances(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
+	if _, err := api.Selection(&n.queries, req); err != nil {
+		return nil, err
+	}
+	if req.GetOrder() != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
+		return n.listNewest(ctx, req)
+	}
+	w, err := n.beginWalk(ctx, req.GetPageToken())
+	if err != nil {
+		return nil, err
+	}
+	resp, size := &spexv1.ListInstancesResponse{}, int(req.GetPageSize())
+	paced, cancel := answerContext(ctx)
+	defer cancel()
+	for !w.done() {
+		id := w.shard()
+		call, cancel := callctx.WithShare(ctx, 1, listShare)
+		answer, err := w.ask(call, stale(req.GetConsistency()), listRequest(req, w.after(), size-len(resp.Instances)))
+		cancel()
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		list := answer.GetList()
+		switch {
+		case refusesFilter(err):
+			return nil, err
+		case err != nil:
+			resp.Failures = append(resp.Failures, shardFailure(id, err))
+		case filtered(req) && uint64(len(list.GetInstances())) > list.GetExamined():
+			resp.Failures = append(resp.Failures, shardFailure(id, olderNode(id, "filter instances")))
+			w.advance("")
+		default:
+			resp.Instances = append(resp.Instances, list.GetInstances()...)
+			addExamined(resp, list)
+			w.advance(list.GetNextPageToken())
+		}
+		if len(resp.Instances) >= size || err == nil && (enoughForOneCall(resp) || paced.Err() != nil) {
+			break
+		}
+	}
+	resp.NextPageToken = w.token()
+	return resp, nil
+}
+
+// listRequest returns the request for a page of one shard.
+func listRequest(req *spexv1.ListInstancesRequest, after string, size int) *peerv1.ForwardRequest {
+	page := proto.CloneOf(req)
+	page.PageToken, page.PageSize, page.Paged = after, uint32(size), true
+	return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_List{List: page}}
+}
+
+// enoughForOneCall reports whether a page ends although it is not full.
+func enoughForOneCall(resp *spexv1.ListInstancesResponse) bool {
+	bytes := 0
+	for _, in := range resp.GetInstances() {
+		bytes += query.MetaBytes(in.GetMeta())
+	}
+	return bytes >= query.MaxPageBytes || resp.GetExamined() >= maxCallExamined
+}
+
+// addExamined adds to a page what a shard says about its work.
+func addExamined(sum, page *spexv1.ListInstancesResponse) {
+	sum.Reads = append(sum.Reads, page.GetReads()...)
+	sum.Examined += page.GetExamined()
+	if sum.Unevaluated += page.GetUnevaluated(); sum.UnevaluatedError == "" {
+		sum.UnevaluatedError = page.GetUnevaluatedError()
+	}
+}
+
+func shardFailure(id uint32, err error) *spexv1.ShardFailure {
+	return &spexv1.ShardFailure{Shard: id, Error: api.ErrorDetail(err)}
+}
+
+// olderNode returns the error for a shard whose answer shows that its node does not know a request.
+func olderNode(id uint32, what string) error {
+	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "a node of shard %d cannot %s: it runs an older release", id, what)
+}
+
+// serveList returns one page of this shard. The token is that of api.Reader.List.
+func (r *replica) serveList(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
+	info, err := r.prepareRead(ctx, req.GetConsistency(), 0)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := answerContext(ctx)
+	defer cancel()
+	reader := r.reader(ctx, req.GetNamespace())
+	if req.GetOrder() != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED && req.GetPaged() {
+		// All shards work on such a page at once. With equal shares they come back to about the same time.
+		reader.Budget = max(int(req.GetPageSize()), maxCallExamined/max(1, int(r.node.catalog.machine.Cluster().Shards)))
+	}
+	resp, err := reader.List(ctx, req, req.GetPageToken(), info)
+	if errors.Is(err, query.ErrStopped) { // only a node of an earlier release asks for a whole list
+		return nil, tooManyToSort()
+	}
+	return resp, err
+}

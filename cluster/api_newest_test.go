@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// placeOfLetter returns the place of an instance whose id is a letter: "a" is the latest.
+func placeOfLetter(id string) fsm.Place {
+	if id == "" {
+		return fsm.Place{}
+	}
+	return fsm.Place{At: time.Unix(int64(1000-int(id[0])), 0), ID: id}
+}
+
+// answerOf makes the answer of a shard from the letters of its instances and, after a "|", the place at which it stopped.
+func answerOf(shard int, text string) partAnswer {
+	letters, stopped, _ := strings.Cut(text, "|")
+	list := &spexv1.ListInstancesResponse{}
+	a := partAnswer{part: part{shard: uint32(shard)}, resp: &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_List{List: list}}}
+	for id := range strings.SplitSeq(letters, "") {
+		list.Instances = append(list.Instances, &spexv1.Instance{Id: id, UpdatedAt: timestamppb.New(placeOfLetter(id).At)})
+	}
+	switch at := placeOfLetter(stopped); stopped {
+	case "":
+	case "down":
+		a.err = errors.New("down")
+	case "by id":
+		list.NextPageToken = "x"
+	default:
+		list.NextPageToken, list.ReachedTime = api.FormatPlace(at), timestamppb.New(at.At)
+	}
+	return a
+}
+
+func TestMergeInTheOrderOfTime(t *testing.T) {
+	for _, tc := range []struct {
+		name, after string
+		shards      []string
+		want        string // as the answer of a shard, and the shards that failed
+	}{
+		{"all shards at their ends", "", []string{"ad", "b"}, "abd []"},
+		{"a shard has not come as far as the others", "", []string{"ad", "b|c", "|e"}, "ab|c []"},
+		{"more than a page", "", []string{"ad", "bc", "e"}, "abcd|d []"},
+		{"a shard is down", "", []string{"|down", "b|c"}, "b|c [1]"},
+		{"an older node may have more after its full page", "", []string{"abc", "d"}, "abc|c []"},
+		{"an older node repeats all that it has", "b", []string{"ad", "c"}, "cd []"},
+		{"an older node cannot go on", "c", []string{"abc", "d"}, "d [1]"},
+		{"a node that knows no order", "", []string{"a", "zy|by id"}, "a [2]"},
+	} {
+		m := &timeMerge{order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, size: 4, each: 3, at: placeOfLetter(tc.after), page: &spexv1.ListInstancesResponse{}}
+		var answers []partAnswer
+		for i, text := range tc.shards {
+			answers = append(answers, answerOf(i+1, text))
+		}
+		more, err := m.add(answers)
+		got, failed := "", []uint32{}
+		for _, in := range m.page.GetInstances() {
+			got += in.GetId()
+		}
+		if more {
+			got += "|" + m.at.ID
+		}
+		for _, f := range m.page.GetFailures() {
+			failed = append(failed, f.GetShard())
+		}
+		if got = fmt.Sprint(got, " ", failed); err != nil || got != tc.want {
+			t.Errorf("%s: got %q, %v, want %q", tc.name, got, err, tc.want)
+		}
+	}
+}

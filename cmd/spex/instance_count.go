@@ -1,0 +1,114 @@
+package main
+
+import (
+	"errors"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// instanceCountsJSON is how many instances are in each state.
+type instanceCountsJSON struct {
+	// Namespace is the namespace.
+	Namespace string `json:"namespace"`
+	// Instances counts all instances, also those in states that the limit leaves out.
+	Instances uint64 `json:"instances"`
+	// OffModel counts those that have taken a step that the model does not have.
+	OffModel uint64 `json:"off_model"`
+	// Overdue counts those that are overdue now.
+	Overdue uint64 `json:"overdue"`
+	// States has the states with instances, the fullest first.
+	States []stateCountJSON `json:"states"`
+	// Truncated is set if more states have instances than the limit allows.
+	Truncated bool `json:"truncated"`
+}
+
+// stateCountJSON counts the instances of one version of a specification in one state.
+type stateCountJSON struct {
+	// Spec is the name of the specification.
+	Spec string `json:"spec"`
+	// SpecVersion is its version.
+	SpecVersion uint64 `json:"spec_version"`
+	// State is null for the states for whose names a shard had no room.
+	State *string `json:"state"`
+	// Instances counts the instances.
+	Instances uint64 `json:"instances"`
+	// OffModel counts those that have taken a step that the model does not have.
+	OffModel uint64 `json:"off_model"`
+	// Overdue counts those that are overdue now.
+	Overdue uint64 `json:"overdue"`
+}
+
+func newInstanceCountCommand(a *cli.App) *cobra.Command {
+	var filter client.CountFilter
+	cmd := &cobra.Command{
+		Use:   "count",
+		Short: "Show how many instances are in each state",
+		Long: `Show how many instances are in each state, the fullest first, and how many of them have
+left their model or are overdue. The cluster keeps these numbers: it reads no instance.`,
+		Example: `  spex instance count
+  spex instance count --spec order -o json`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithClient(cmd.Context(), func(c *client.Client) error {
+				counts, err := c.Count(cmd.Context(), filter)
+				var partial *client.PartialError
+				if err != nil && !errors.As(err, &partial) {
+					return err
+				}
+				out := instanceCountsToJSON(a.Namespace(), counts)
+				if out.Instances == 0 {
+					warnUnknownSpec(cmd.Context(), a, c, filter.Spec)
+				}
+				if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawInstanceCounts(w, p, out, partial != nil) }); err != nil {
+					return err
+				}
+				if out.Truncated {
+					a.Notef("Only the %d fullest states are shown: raise --limit, or give --spec.", len(out.States))
+				}
+				return incomplete(partial)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&filter.Spec, "spec", "", "only instances of this specification")
+	cmd.Flags().Uint32Var(&filter.Limit, "limit", 1000, "at most this many states, up to 10000")
+	return cmd
+}
+
+func instanceCountsToJSON(namespace string, r *spexv1.CountInstancesResponse) instanceCountsJSON {
+	return instanceCountsJSON{
+		Namespace: namespace, Instances: r.GetInstances(), OffModel: r.GetOffModel(), Overdue: r.GetOverdue(), Truncated: r.GetTruncated(),
+		States: cli.MapSlice(r.GetStates(), func(s *spexv1.StateCount) stateCountJSON {
+			return stateCountJSON{
+				Spec: s.GetSpec(), SpecVersion: s.GetSpecVersion(), State: cli.Optional(s.GetState()),
+				Instances: s.GetInstances(), OffModel: s.GetOffModel(), Overdue: s.GetOverdue(),
+			}
+		}),
+	}
+}
+
+// drawInstanceCounts prints the counts. partial means that some shards did not answer.
+func drawInstanceCounts(w io.Writer, p cli.Painter, out instanceCountsJSON, partial bool) {
+	where := ""
+	if partial {
+		where = " on the shards that answered"
+	}
+	if out.Instances == 0 {
+		cli.Printf(w, "No instances%s.\n", where)
+		return
+	}
+	table := cli.NewTable("SPEC", "VERSION", "STATE", "INSTANCES", "OFF MODEL", "OVERDUE")
+	for _, s := range out.States {
+		state := "(other states)"
+		if s.State != nil {
+			state = *s.State
+		}
+		table.Row(s.Spec, s.SpecVersion, state, s.Instances, s.OffModel, s.Overdue)
+	}
+	table.Write(w, p)
+	cli.Printf(w, "\n%s%s: %d off their model, %d overdue\n", cli.Plural(out.Instances, "instance"), where, out.OffModel, out.Overdue)
+}

@@ -1,0 +1,37 @@
+package fsm
+
+import "time"
+
+// Waiting returns the instances of a namespace whose first held step arrived before the given time, in the order of their
+// ids. after and through are as for Uninitialised. It looks at up to limit identifiers; if there are more, cut is the last of them.
+func (s *Shard) Waiting(namespace, after, through string, before time.Time, limit int) (list []Candidate, cut string) {
+	keys, more := s.waitingKeys(namespace, after, through, before, limit)
+	for _, key := range keys { // each may be a read of the store, so Apply gets its turns between them
+		s.mu.RLock()
+		if r := s.records.peek(key); r != nil && r.live != nil {
+			list = append(list, s.candidate(r))
+		}
+		s.mu.RUnlock()
+	}
+	if more {
+		cut = keys[len(keys)-1].ID
+	}
+	return list, cut
+}
+
+func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, limit int) (keys []Key, more bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
+		if h.key.Namespace != namespace || through != "" && h.key.ID > through {
+			return false
+		}
+		if h.key.ID != after && time.Unix(0, h.steps[0].at).Before(before) {
+			if more = len(keys) >= max(limit, 1); !more {
+				keys = append(keys, h.key)
+			}
+		}
+		return !more
+	})
+	return keys, more
+}

@@ -1,0 +1,221 @@
+package query
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spexio/spex/fsm"
+)
+
+// order is the order of a list.
+type order int
+
+const (
+	byID order = iota
+	byUpdate
+	byCreation
+)
+
+// placeOf returns where an instance stands in the order. In that of the ids, places have no time.
+func (o order) placeOf(v *fsm.InstanceView) fsm.Place {
+	switch o {
+	case byUpdate:
+		return fsm.Place{At: v.UpdatedAt, ID: v.Key.ID}
+	case byCreation:
+		return fsm.Place{At: v.CreatedAt, ID: v.Key.ID}
+	}
+	return fsm.Place{ID: v.Key.ID}
+}
+
+func (o order) sort(list []fsm.Candidate) {
+	slices.SortStableFunc(list, func(a, b fsm.Candidate) int {
+		return ComparePlaces(o.placeOf(a.InstanceView), o.placeOf(b.InstanceView))
+	})
+}
+
+// ComparePlaces orders the places of a list: the beginning, which has no id, then the latest first, then by id.
+func ComparePlaces(a, b fsm.Place) int {
+	if a.ID == "" || b.ID == "" {
+		return strings.Compare(a.ID, b.ID)
+	}
+	return cmp.Or(b.At.Compare(a.At), strings.Compare(a.ID, b.ID))
+}
+
+// source returns about want candidates after a place, in order. If more is set, it has come as far as last.
+type source func(after fsm.Place, want int) (list []fsm.Candidate, last fsm.Place, more bool)
+
+// finder finds one page of a selection on a machine. It asks the machine's indexes for as little as the selection allows.
+type finder struct {
+	*Selection
+	machine *fsm.Shard
+	order   order
+	now     time.Time
+	// needs has the demands of the fields and of the expression together.
+	needs needs
+}
+
+func (s *Selection) finder(m *fsm.Shard, now time.Time, o order) *finder {
+	f := &finder{Selection: s, machine: m, order: o, now: later(now, m.Time())}
+	if s.Where != nil {
+		f.needs = s.Where.needs
+	}
+	n := &f.needs
+	n.spec, n.state = cmp.Or(s.Spec, n.spec), cmp.Or(s.State, n.state)
+	if n.spec == "" && len(s.Specs) == 1 {
+		n.spec = s.Specs[0]
+	}
+	if !strings.HasPrefix(n.prefix, s.Prefix) {
+		n.prefix, n.wholeID = s.Prefix, false
+	}
+	if s.Stuck > 0 { // withWaiting adds the instances that this leaves out
+		n.unfinished, n.minAge = true, max(n.minAge, s.Stuck)
+	}
+	return f
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// only returns the demands in the terms of the machine.
+func (f *finder) only() fsm.Only {
+	n := f.needs
+	from, until := n.updatedFrom, n.updatedUntil
+	if n.maxAge > 0 {
+		from = later(from, f.now.Add(-n.maxAge))
+	}
+	if old := f.now.Add(-n.minAge); n.minAge > 0 && (until.IsZero() || old.Before(until)) {
+		until = old
+	}
+	only := fsm.Only{OffModel: n.offModel, Overdue: n.overdue, Unfinished: n.unfinished, Until: storable(until)}
+	if only.Created = f.order == byCreation || f.order == byID && from.IsZero() && !n.createdFrom.IsZero(); only.Created {
+		from = n.createdFrom
+	}
+	only.Since = storable(from.Add(-time.Nanosecond))
+	return only
+}
+
+// storable returns t if a machine can compare it with its times, which are nanoseconds since 1970, and else no bound.
+func storable(t time.Time) time.Time {
+	if t.Year() <= 1970 || t.Year() > 2200 {
+		return time.Time{}
+	}
+	return t
+}
+
+// search is the source in the order of the ids.
+func (f *finder) search(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, bool) {
+	from := after.ID
+	if p := f.needs.prefix; p != "" {
+		// No id comes between this one and the prefix, since ids are valid UTF-8.
+		from = max(from, p[:len(p)-1]+string([]byte{p[len(p)-1] - 1, 0xff}))
+	}
+	list, last, more := f.machine.Search(f.Namespace, f.needs.spec, f.needs.state, from, f.only(), want)
+	return slices.DeleteFunc(list, f.otherID), fsm.Place{ID: last}, more && f.mayBe(last)
+}
+
+// mayBe reports whether an instance with this id can match.
+func (f *finder) mayBe(id string) bool {
+	return strings.HasPrefix(id, f.needs.prefix) && (!f.needs.wholeID || id == f.needs.prefix)
+}
+
+func (f *finder) otherID(c fsm.Candidate) bool { return !f.mayBe(c.Key.ID) }
+
+// withWaiting adds to a source the instances that are stuck only by a held step. No index by age has them.
+func (f *finder) withWaiting(read source) source {
+	if f.Stuck <= 0 {
+		return read
+	}
+	var waiting []fsm.Candidate
+	if f.order != byID {
+		waiting, _ = f.waiting("", "", math.MaxInt)
+	}
+	return func(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, bool) {
+		list, last, more := read(after, want)
+		if !more {
+			last = fsm.Place{}
+		}
+		if f.order == byID {
+			var cut string
+			if waiting, cut = f.waiting(after.ID, last.ID, chunk); cut != "" {
+				last, more = fsm.Place{ID: cut}, true
+			}
+		}
+		list = slices.DeleteFunc(append(list, waiting...), func(c fsm.Candidate) bool {
+			at := f.order.placeOf(c.InstanceView)
+			return ComparePlaces(at, after) <= 0 || more && ComparePlaces(at, last) > 0
+		})
+		f.order.sort(list)
+		return slices.CompactFunc(list, func(a, b fsm.Candidate) bool { return a.Key == b.Key }), last, more
+	}
+}
+
+// waiting is like fsm.Shard.Waiting, for the instances that the fields of the selection allow.
+func (f *finder) waiting(after, through string, limit int) (list []fsm.Candidate, cut string) {
+	list, cut = f.machine.Waiting(f.Namespace, after, through, f.now.Add(-f.Stuck), limit)
+	return slices.DeleteFunc(list, func(c fsm.Candidate) bool {
+		return f.otherID(c) || f.Spec != "" && c.Spec.Name != f.Spec || f.State != "" && c.State != f.State
+	}), cut
+}
+
+// shortRead is what a read counts against the budget of a page, in instances, if it returns fewer than were asked for
+// although there are more. The machine has then passed over many.
+const shortRead = 1000
+
+// fill examines the candidates of a source until the page is full or has reached a bound. It always gets past after.
+func (f *finder) fill(read source, after fsm.Place, limit int, stop func() bool) (Page, error) {
+	page, cost, bytes, looked := Page{Last: after.ID, At: after.At}, uint64(0), 0, 0
+	ended := func() bool {
+		return len(page.Matched) == limit || bytes >= MaxPageBytes || looked >= f.budget() || cost >= MaxPageCost || stop()
+	}
+	for {
+		// Where an index has narrowed a filter, nearly all candidates match. So the reads begin small.
+		want := min(chunk, max(limit-len(page.Matched), looked))
+		list, last, more := read(page.place(), want)
+		for _, c := range list {
+			if looked > 0 && ended() {
+				page.More = true
+				return page, nil
+			}
+			looked++
+			ok, used, err := f.matches(c, f.now, &page)
+			if err != nil {
+				return Page{}, fmt.Errorf("%w (at the instance %q)", err, c.Key.ID)
+			}
+			cost += used
+			page.reach(f.order.placeOf(c.InstanceView))
+			if ok {
+				page.Matched = append(page.Matched, c.InstanceView)
+				bytes += MetaBytes(c.Meta)
+			}
+		}
+		if page.More = more; !more {
+			return page, nil
+		}
+		if page.reach(last); len(list) < want {
+			looked += shortRead
+		}
+		if ended() {
+			return page, nil
+		}
+	}
+}
+
+func (p *Page) place() fsm.Place { return fsm.Place{At: p.At, ID: p.Last} }
+
+func (p *Page) reach(at fsm.Place) { p.At, p.Last = at.At, at.ID }
+
+// checked returns a page, unless the machine failed to read: then instances may be missing from it.
+func (f *finder) checked(page Page, err error) (Page, error) {
+	if failed := f.machine.Err(); failed != nil {
+		return Page{}, failed
+	}
+	return page, err
+}
