@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -43,7 +44,8 @@ func ruleKeyOf(r *spexv1.RuleInfo) ruleKey {
 	return ruleKey{r.GetSpec(), r.GetSpecVersion(), r.GetRule().GetName()}
 }
 
-// Rules returns what one shard has of the rules that a request asks for.
+// Rules returns what one shard has of the rules that a request asks for. A shard that a split has made adds, as
+// occurrences, the withdrawals whose findings it does not have: MergeRules applies them to those of other shards.
 func Rules(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1.RuleInfo {
 	known := map[ruleKey]*spexv1.RuleInfo{}
 	for _, v := range machine.Rules(req.GetNamespace(), req.GetSpec()) {
@@ -52,10 +54,26 @@ func Rules(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1.Rule
 			r.Rule.Program, known[ruleKeyOf(r)] = nil, r
 		}
 	}
-	if len(known) > 0 {
-		addFindings(machine, req, known)
+	if len(known) == 0 {
+		return nil
 	}
-	return sortedRules(known, req)
+	unmatched := addFindings(machine, req, known)
+	list := sortedRules(known, req)
+	if machine.Origin() != nil {
+		for _, r := range unmatched[max(0, len(unmatched)-maxWithdrawals):] { // the oldest are nearest to the split
+			info := known[ruleKeyOfReport(r)]
+			f := &typesv1.Finding{Seq: r.GetFinding().GetSeq(), Deadline: r.GetFinding().GetDeadline(), Withdrawn: true}
+			info.Occurrences = append(info.Occurrences, &spexv1.RuleOccurrence{Instance: r.GetStep().GetKey().GetId(), Finding: f})
+		}
+	}
+	return list
+}
+
+// maxWithdrawals bounds the withdrawals that a shard passes on.
+const maxWithdrawals = 1000
+
+func ruleKeyOfReport(r *statev1.ReportRecord) ruleKey {
+	return ruleKey{r.GetSpec().GetName(), r.GetSpec().GetVersion(), r.GetFinding().GetRule()}
 }
 
 // quota counts the occurrences of a rule that a response has: violations, and unchecked steps.
@@ -67,8 +85,9 @@ func (q quota) admits(f *typesv1.Finding, req *spexv1.ListDeviationsRequest) boo
 	return q[unchecked] <= max(req.GetOccurrences(), 1)
 }
 
-// addFindings adds to rules what the reports of the shard say about them.
-func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known map[ruleKey]*spexv1.RuleInfo) {
+// addFindings adds to rules what the reports of the shard say about them. It returns the withdrawals whose findings the
+// reports lack, the newest first.
+func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known map[ruleKey]*spexv1.RuleInfo) (unmatched []*statev1.ReportRecord) {
 	type deadline struct {
 		rule string
 		step fsm.StepRef
@@ -76,7 +95,8 @@ func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known ma
 	filter := fsm.ReportFilter{
 		Namespace: req.GetNamespace(), Backward: true, Kinds: []typesv1.ReportKind{rules.Broken, rules.Overdue, rules.Unchecked, typesv1.ReportKind_REPORT_KIND_WITHDRAWN},
 	}
-	quotas, withdrawn := map[*spexv1.RuleInfo]quota{}, map[deadline]bool{}
+	quotas, withdrawn := map[*spexv1.RuleInfo]quota{}, map[deadline]*statev1.ReportRecord{}
+	matched := map[*statev1.ReportRecord]bool{}
 	for _, info := range known {
 		quotas[info] = quota{}
 	}
@@ -84,15 +104,20 @@ func addFindings(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, known ma
 		page := machine.Reports(before, filter, occurrencePage)
 		for _, r := range page.Reports {
 			f := r.GetFinding()
-			info, d := known[ruleKey{r.GetSpec().GetName(), r.GetSpec().GetVersion(), f.GetRule()}], deadline{f.GetRule(), fsm.StepRefOf(r.GetStep())}
-			if f.GetWithdrawn() {
-				withdrawn[d] = true
-			} else if info != nil && !withdrawn[d] && quotas[info].admits(f, req) {
+			switch info, d := known[ruleKeyOfReport(r)], (deadline{f.GetRule(), fsm.StepRefOf(r.GetStep())}); {
+			case f.GetWithdrawn():
+				if withdrawn[d] = r; info != nil {
+					unmatched = append(unmatched, r)
+				}
+			case withdrawn[d] != nil:
+				matched[withdrawn[d]] = true
+			case info != nil && quotas[info].admits(f, req):
 				info.Occurrences = append(info.Occurrences, &spexv1.RuleOccurrence{Instance: d.step.ID, Time: timestampOf(r.GetTime()), Finding: machine.Finding(r)})
 			}
 		}
 		before, more = page.Through, page.More
 	}
+	return slices.DeleteFunc(unmatched, func(r *statev1.ReportRecord) bool { return matched[r] })
 }
 
 // MergeRules adds up what several shards have of the rules that a request asks for.
@@ -105,7 +130,29 @@ func MergeRules(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListDeviat
 			known[ruleKeyOf(r)] = r
 		}
 	}
+	for _, r := range known {
+		r.Occurrences = withoutWithdrawn(r.Occurrences)
+	}
 	return sortedRules(known, req)
+}
+
+// withoutWithdrawn removes the withdrawals, and the findings that they are about.
+func withoutWithdrawn(list []*spexv1.RuleOccurrence) []*spexv1.RuleOccurrence {
+	type deadline struct {
+		instance string
+		seq      uint64
+		due      int64
+	}
+	of := func(o *spexv1.RuleOccurrence) deadline {
+		return deadline{o.GetInstance(), o.GetFinding().GetSeq(), UnixNanos(o.GetFinding().GetDeadline())}
+	}
+	withdrawn := map[deadline]bool{}
+	for _, o := range list {
+		if o.GetFinding().GetWithdrawn() {
+			withdrawn[of(o)] = true
+		}
+	}
+	return slices.DeleteFunc(list, func(o *spexv1.RuleOccurrence) bool { return withdrawn[of(o)] })
 }
 
 // sortedRules lists rules, each with its newest occurrences.

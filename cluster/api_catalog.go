@@ -98,7 +98,6 @@ func (n *Node) setMode(ctx context.Context, change *statev1.ChangeModelMode) (*f
 // returned to learning after that revision. If since is 0, adopted also succeeds for a
 // model that is learning.
 func (n *Node) adopted(ctx context.Context, key fsm.SpecKey, since uint64) (m fsm.ModelStatus, err error) {
-	shards := int(n.catalog.machine.Cluster().Shards)
 	err = n.catalog.await(ctx, func() (bool, error) {
 		var ok bool
 		if m, ok = n.catalog.machine.Model(key); !ok {
@@ -106,7 +105,7 @@ func (n *Node) adopted(ctx context.Context, key fsm.SpecKey, since uint64) (m fs
 		}
 		switch m.Mode {
 		case typesv1.ModelMode_MODEL_MODE_SEALED:
-			return len(m.Acknowledged) == shards, nil
+			return n.catalog.acknowledgedByAll(m), nil
 		case typesv1.ModelMode_MODEL_MODE_SEALING:
 			return false, nil
 		}
@@ -116,11 +115,17 @@ func (n *Node) adopted(ctx context.Context, key fsm.SpecKey, since uint64) (m fs
 		return true, nil
 	})
 	if ctx.Err() != nil && err != nil {
-		e := n.unavailable("%d of %d shards had acknowledged the %s model of %q when the time was up: the other shards will follow, so repeat the call to wait for them", len(m.Acknowledged), shards, modeWord(m.Mode), key.Name)
+		e := n.unavailable("%d of %d shards had acknowledged the %s model of %q when the time was up: the other shards will follow, so repeat the call to wait for them", len(m.Acknowledged), n.ShardCount(), modeWord(m.Mode), key.Name)
 		e.NotApplied = false
 		return m, e
 	}
 	return m, err
+}
+
+// acknowledgedByAll reports whether every shard has adopted the mode of a model. A split may add a shard while a caller
+// waits for that.
+func (c *catalog) acknowledgedByAll(m fsm.ModelStatus) bool {
+	return len(m.Acknowledged) >= int(c.machine.Cluster().Shards)
 }
 
 func modeWord(m typesv1.ModelMode) string {
@@ -145,10 +150,9 @@ func (n *Node) LearnModel(ctx context.Context, req *spexv1.LearnModelRequest) (*
 	}
 	wait, cancel := n.checkContext(ctx)
 	defer cancel()
-	shards := int(n.catalog.machine.Cluster().Shards)
 	_ = n.catalog.await(wait, func() (bool, error) {
 		v.Model, _ = n.catalog.machine.Model(v.Key)
-		return v.Model.ModeRevision != res.Version || v.Model.ModeRevision == 1 || len(v.Model.Acknowledged) == shards, nil
+		return v.Model.ModeRevision != res.Version || v.Model.ModeRevision == 1 || n.catalog.acknowledgedByAll(v.Model), nil
 	})
 	return &spexv1.LearnModelResponse{Model: n.checkedInfo(ctx, v), CatalogIndex: res.Index}, nil
 }

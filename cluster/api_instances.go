@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -109,30 +108,22 @@ func (n *Node) GetHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*
 // ListDeviations gathers the distinct deviations of all shards. If several shards have the
 // same transition as a deviation, it adds up their counts.
 func (n *Node) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
-	shards := n.catalog.machine.Cluster().Shards
-	if shards == 0 {
+	if n.catalog.machine.Cluster().Shards == 0 {
 		return nil, n.unavailable("this node does not have the catalog yet: try again, or ask another node")
 	}
 	ctx, cancel := answerContext(ctx)
 	defer cancel()
-	answers := make([]*spexv1.ListDeviationsResponse, shards)
-	failures := make([]error, shards)
-	var work sync.WaitGroup
-	for i := range shards {
-		work.Add(1)
-		go func() {
-			defer work.Done()
-			resp, err := n.router.read(ctx, i+1, stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Deviations{Deviations: req}})
-			answers[i], failures[i] = resp.GetDeviations(), err
-		}()
-	}
-	work.Wait()
 	resp := &spexv1.ListDeviationsResponse{}
-	for i, err := range failures {
-		if err != nil {
-			resp.Failures = append(resp.Failures, &spexv1.ShardFailure{Shard: uint32(i) + 1, Error: api.ErrorDetail(err)})
+	var answers []*spexv1.ListDeviationsResponse
+	for _, a := range n.router.onAll(ctx, stale(req.GetConsistency()), func() *peerv1.ForwardRequest {
+		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Deviations{Deviations: req}}
+	}) {
+		if a.err != nil {
+			resp.Failures = append(resp.Failures, &spexv1.ShardFailure{Shard: a.shard, Error: api.ErrorDetail(a.err)})
+			continue
 		}
-		resp.Truncated = resp.Truncated || answers[i].GetTruncated()
+		answers = append(answers, a.resp.GetDeviations())
+		resp.Truncated = resp.Truncated || a.resp.GetDeviations().GetTruncated()
 	}
 	found := api.MergeDeviations(answers, req)
 	limits := callctx.LimitsFrom(ctx)

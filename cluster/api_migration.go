@@ -26,14 +26,15 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 		}
 	}
 	resp := &spexv1.MigrateInstancesResponse{SpecVersion: to.Version}
-	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), func(ctx context.Context, id uint32, after string) (string, bool, error) {
+	request := func(after string) *peerv1.ForwardRequest {
 		page := &spexv1.MigrateInstancesRequest{Namespace: to.Namespace, Spec: to.Name, SpecVersion: to.Version, PageToken: after}
-		got, err := n.router.onShard(ctx, id, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Migrate{Migrate: page}})
-		if err != nil {
-			return "", false, err
+		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Migrate{Migrate: page}}
+	}
+	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), request, func(got *peerv1.ForwardResponse) (string, bool) {
+		if page := got.GetMigrate(); page != nil {
+			changesum.Migration(resp, page)
 		}
-		changesum.Migration(resp, got.GetMigrate())
-		return got.GetMigrate().GetNextPageToken(), false, nil
+		return got.GetMigrate().GetNextPageToken(), false
 	})
 	if err != nil {
 		return nil, err
@@ -71,32 +72,27 @@ func (n *Node) migrationTarget(ctx context.Context, req *spexv1.MigrateInstances
 	return v.Key, nil
 }
 
-// walkShards calls page for one part of a shard after the other, from a page token on, until page has enough or time gets short. It
-// leaves a shard at its first failure, and returns the next token.
-func (n *Node) walkShards(ctx context.Context, token string, page func(ctx context.Context, id uint32, after string) (next string, enough bool, err error)) (string, []*spexv1.ShardFailure, error) {
-	shards := n.catalog.machine.Cluster().Shards
-	id, after, ok := parseListToken(token)
-	if !ok || id > shards {
-		return "", nil, api.BadPageToken()
+// walkShards requests one page of a shard after the other, from a page token on, until add has enough or time gets short. It leaves a
+// shard at its first failure, and returns the next token. A response is empty if splits have moved all that was asked for.
+func (n *Node) walkShards(ctx context.Context, token string, request func(after string) *peerv1.ForwardRequest,
+	add func(*peerv1.ForwardResponse) (next string, enough bool)) (string, []*spexv1.ShardFailure, error) {
+	walk, err := n.beginWalk(ctx, token)
+	if err != nil {
+		return "", nil, err
 	}
 	paced, cancel := context.WithTimeout(ctx, min(n.cfg.RouteBudget, callctx.Share(ctx, 1, listShare, n.cfg.RouteBudget)))
 	defer cancel()
-	var failures []*spexv1.ShardFailure
 	for {
+		id := walk.shard()
 		call, cancel := answerContext(ctx)
-		next, enough, err := page(call, id, after)
+		got, err := walk.ask(call, false, request(walk.after()))
 		cancel()
 		if err != nil {
-			failures = append(failures, &spexv1.ShardFailure{Shard: id, Error: api.ErrorDetail(err)})
+			return walk.token(), []*spexv1.ShardFailure{{Shard: id, Error: api.ErrorDetail(err)}}, nil
 		}
-		if after = next; after == "" {
-			id++
-		}
-		if id > shards {
-			return "", failures, nil
-		}
-		if enough || err != nil || paced.Err() != nil {
-			return listToken(id, after), failures, nil
+		next, enough := add(got)
+		if walk.advance(next); walk.done() || enough || paced.Err() != nil {
+			return walk.token(), nil, nil
 		}
 	}
 }
@@ -132,14 +128,15 @@ func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv
 		}
 		done = applied.value.([]fsm.Move)
 	}
-	return migratedPage(to.Version, plan, done, next), nil
+	return migratedPage(to, plan, done, next, r.machine.Slots()), nil
 }
 
-// migratedPage counts the instances of a plan, up to the first that the shard had no time for.
-func migratedPage(version uint64, plan, done []fsm.Move, next string) *spexv1.MigrateInstancesResponse {
+// migratedPage counts the instances of a plan, up to the first that the shard had no time for. It leaves out those that a split has
+// taken away since the plan: their new shard counts them.
+func migratedPage(to fsm.SpecKey, plan, done []fsm.Move, next string, owned fsm.Slots) *spexv1.MigrateInstancesResponse {
 	resp := &spexv1.MigrateInstancesResponse{NextPageToken: next}
 	for i, m := range plan {
-		if m.Stays == "" && m.From != version {
+		if m.Stays == "" && m.From != to.Version {
 			if len(done) == 0 {
 				resp.NextPageToken = plan[i-1].ID
 				break
@@ -147,9 +144,10 @@ func migratedPage(version uint64, plan, done []fsm.Move, next string) *spexv1.Mi
 			m, done = done[0], done[1:]
 		}
 		switch {
+		case !owned.Owns(fsm.Key{Namespace: to.Namespace, ID: m.ID}):
 		case m.Stays != "":
 			changesum.Stayed(resp, &spexv1.StayedInstances{Reason: m.Stays, State: m.State, Instances: 1, Examples: []string{m.ID}})
-		case m.From == version:
+		case m.From == to.Version:
 			resp.Current++
 		default:
 			resp.Moved++

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/spexio/spex/api"
@@ -35,31 +34,23 @@ func (n *Node) gatherModels(ctx context.Context, ask *peerv1.ReadModelsRequest) 
 	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, nil, err
 	}
-	cluster := n.catalog.machine.Cluster()
-	if !api.Introduces(cluster) {
+	if !api.Introduces(n.catalog.machine.Cluster()) {
 		return nil, nil, nil // the cluster may have nodes of an earlier release, which do not know this request
 	}
 	short, cancel := answerContext(ctx)
 	defer cancel()
 	short, cancel = context.WithTimeout(short, modelPatience)
 	defer cancel()
-	answers, failures := make([]*peerv1.ReadModelsResponse, cluster.Shards), make([]error, cluster.Shards)
-	var work sync.WaitGroup
-	for i := range cluster.Shards {
-		work.Go(func() {
-			resp, err := n.router.onShard(short, i+1, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Models{Models: ask}})
-			answers[i], failures[i] = resp.GetModels(), err
-		})
-	}
-	work.Wait()
 	counts := api.Counts{}
 	var failed []*spexv1.ShardFailure
-	for i, err := range failures {
-		if err != nil {
-			failed = append(failed, &spexv1.ShardFailure{Shard: uint32(i + 1), Error: api.ErrorDetail(err)})
+	for _, a := range n.router.onAll(short, false, func() *peerv1.ForwardRequest {
+		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Models{Models: ask}}
+	}) {
+		if a.err != nil {
+			failed = append(failed, &spexv1.ShardFailure{Shard: a.shard, Error: api.ErrorDetail(a.err)})
 			continue
 		}
-		counts.Add(answers[i].GetTallies())
+		counts.Add(a.resp.GetModels().GetTallies())
 	}
 	return counts, failed, n.catalog.refresh(ctx)
 }

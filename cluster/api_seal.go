@@ -60,11 +60,10 @@ func (n *Node) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (*sp
 // transition and the request has ACTION_REFUSE, finishSeal returns the model to learning
 // instead.
 func (n *Node) finishSeal(ctx context.Context, v fsm.SpecView, revision uint64, ask *spexv1.Forbidden) ([]*typesv1.Transition, error) {
-	shards := int(n.catalog.machine.Cluster().Shards)
 	var m fsm.ModelStatus
 	err := n.catalog.await(ctx, func() (bool, error) {
 		m, _ = n.catalog.machine.Model(v.Key)
-		return m.ModeRevision != revision || m.Mode != typesv1.ModelMode_MODEL_MODE_SEALING || len(m.Acknowledged) == shards, nil
+		return m.ModeRevision != revision || m.Mode != typesv1.ModelMode_MODEL_MODE_SEALING || n.catalog.acknowledgedByAll(m), nil
 	})
 	if err != nil || m.ModeRevision != revision || m.Mode != typesv1.ModelMode_MODEL_MODE_SEALING {
 		return nil, nil // SealModel gets the result from n.adopted

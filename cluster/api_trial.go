@@ -26,14 +26,15 @@ func (n *Node) TrySpecification(ctx context.Context, req *spexv1.TrySpecificatio
 	if !ok {
 		return resp, nil
 	}
-	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), func(ctx context.Context, id uint32, after string) (string, bool, error) {
+	request := func(after string) *peerv1.ForwardRequest {
 		page := &peerv1.TrialRequest{Namespace: req.GetNamespace(), Specification: s, After: after, Limit: req.GetPageSize() - uint32(resp.Instances)}
-		got, err := n.router.onShard(ctx, id, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Trial{Trial: page}})
-		if err != nil {
-			return "", false, err
+		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Trial{Trial: page}}
+	}
+	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), request, func(got *peerv1.ForwardResponse) (string, bool) {
+		if page := got.GetTrial(); page != nil {
+			changesum.Trial(resp, page)
 		}
-		changesum.Trial(resp, got.GetTrial())
-		return got.GetTrial().GetNextPageToken(), resp.Instances >= uint64(req.GetPageSize()), nil
+		return got.GetTrial().GetNextPageToken(), resp.Instances >= uint64(req.GetPageSize())
 	})
 	if err != nil {
 		return nil, err

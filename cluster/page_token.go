@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"strings"
@@ -76,14 +75,4 @@ func parseTimeToken(token string) (fsm.Place, error) {
 		return fsm.Place{}, api.BadPageToken()
 	}
 	return api.ParsePlace(text)
-}
-
-func listToken(id uint32, after string) string { return shardToken(id, after) }
-
-func parseListToken(token string) (id uint32, after string, ok bool) {
-	p, ok := parseWalkToken(cmp.Or(token, shardToken(1, "")))
-	if !ok || p.shards != 0 || p.shard == 0 {
-		return 0, "", false
-	}
-	return p.shard, p.pieces[0].after, true
 }

@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"cmp"
+	"slices"
+
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/ring"
 )
 
 // Routes returns the shard of each slot, and the leaders that this node knows. It returns nil while
@@ -13,7 +15,7 @@ func (n *Node) Routes() *spexv1.Routes {
 		return nil
 	}
 	routes := &spexv1.Routes{Ranges: ranges}
-	for id := range n.catalog.machine.Cluster().Shards {
+	for id := range uint32(len(ranges)) {
 		address := ""
 		if node, ok := n.catalog.machine.Node(n.router.leaderOf(id + 1)); ok {
 			address = node.GetClientAddress()
@@ -23,25 +25,21 @@ func (n *Node) Routes() *spexv1.Routes {
 	return routes
 }
 
-// slotRanges returns the shard of each slot, which never changes, or nil while the node does not have
-// the catalog.
+// slotRanges returns the slots of each shard in the order of the slots, or nil while the node does not have the catalog.
+// They change only with the number of shards.
 func (n *Node) slotRanges() []*spexv1.SlotRange {
-	if known := n.ranges.Load(); known != nil {
+	if known := n.ranges.Load(); known != nil && len(*known) == int(n.catalog.machine.Cluster().Shards) {
 		return *known
 	}
 	var ranges []*spexv1.SlotRange
-	for slot := range ring.Slots {
-		id := n.catalog.machine.ShardOf(slot)
-		if id == 0 {
-			return nil
-		}
-		if k := len(ranges); k == 0 || ranges[k-1].Shard != id {
-			ranges = append(ranges, &spexv1.SlotRange{FirstSlot: uint32(slot), Shard: id})
-		}
+	for i, slots := range n.catalog.machine.Layout().Slots {
+		ranges = append(ranges, &spexv1.SlotRange{FirstSlot: slots.First, Shard: uint32(i + 1)})
 	}
+	slices.SortFunc(ranges, func(a, b *spexv1.SlotRange) int { return cmp.Compare(a.GetFirstSlot(), b.GetFirstSlot()) })
 	n.ranges.Store(&ranges)
 	return ranges
 }
 
-// RoutesChanged returns a channel that is closed when a leader may have changed.
+// RoutesChanged returns a channel that is closed when a leader may have changed. A split needs no
+// signal: the child has the leader of its parent at first, and a step that has to be passed on renews the routes.
 func (n *Node) RoutesChanged() <-chan struct{} { return n.cfg.Hints.Changed() }

@@ -40,9 +40,12 @@ type watch struct {
 	req  *spexv1.WatchRequest
 	at   *cursor
 	news chan watchNews
-	// failures holds the shards that cannot be read. Only the goroutine that sends uses the
-	// fields failures, at and cursorEvery.
+	// failures holds the shards that cannot be read. Only the goroutine that sends uses this
+	// field, those below it, and at.
 	failures map[uint32]error
+	lineage  lineage
+	// followers has, for each group that is read, the function that ends its goroutine.
+	followers map[uint32]func()
 	// cursorEvery states which reports of a response have a cursor: the first one, and then
 	// every cursorEvery-th. A cursor grows with the number of shards, to 4 KiB for 1,024
 	// shards. If every report had one, cursors would be most of a response.
@@ -59,19 +62,15 @@ type watchNews struct {
 }
 
 // Watch sends the reports of all shards and of the catalog until ctx ends, send fails, or the
-// node closes. It sends each report at least once, and the reports of one group in order. In
-// req, the caller must have set the heartbeat, and also the namespace unless the watch is for
-// all namespaces.
+// node closes. It sends each report at least once, and the reports of one group in order; those
+// of one instance too, if a split moves it. In req, the caller must have set the heartbeat, and
+// also the namespace unless the watch is for all namespaces.
 func (n *Node) Watch(ctx context.Context, req *spexv1.WatchRequest, send func(*spexv1.WatchResponse) error) error {
-	shards := n.catalog.machine.Cluster().Shards
-	if shards == 0 {
-		return n.unavailable("this node does not have the catalog yet: try again, or ask another node")
-	}
-	w := &watch{node: n, req: req, news: make(chan watchNews), failures: map[uint32]error{}, cursorEvery: 1}
-	var err error
-	if w.at, err = parseOrNewCursor(req.GetCursor(), n.ClusterID(), shards); err != nil {
+	at, err := n.openCursor(ctx, req.GetCursor())
+	if err != nil {
 		return err
 	}
+	w := &watch{node: n, req: req, at: at, news: make(chan watchNews), failures: map[uint32]error{}, followers: map[uint32]func(){}, cursorEvery: 1}
 	ctx, cancel := context.WithCancel(ctx)
 	defer context.AfterFunc(n.ctx, cancel)()
 	defer cancel()
@@ -81,38 +80,28 @@ func (n *Node) Watch(ctx context.Context, req *spexv1.WatchRequest, send func(*s
 	if err := send(w.response()); err != nil {
 		return err
 	}
-	var followers sync.WaitGroup
-	defer followers.Wait()
-	defer cancel() // runs before followers.Wait: the followers end with ctx
-	for id := range shards + 1 {
-		f := &shardFollower{node: n, shard: id, ask: w.readRequest(w.at.at[id])}
-		followers.Go(func() { f.run(ctx, w.news) })
-	}
 	err = w.pump(ctx, send)
+	cancel()
+	for _, stop := range w.followers {
+		stop()
+	}
 	if n.ctx.Err() != nil {
 		return n.unavailable("the node is stopping: continue from the last cursor on another node")
 	}
 	return err
 }
 
-func parseOrNewCursor(token, clusterID string, shards uint32) (*cursor, error) {
-	if token == "" {
-		return newCursor(clusterID, shards), nil
-	}
-	return parseCursor(token, clusterID, shards)
-}
-
 // readRequest returns the request that reads the reports of a shard after an id.
 func (w *watch) readRequest(after uint64) *peerv1.ReadReportsRequest {
 	return &peerv1.ReadReportsRequest{
 		AfterId: &after, Namespace: w.req.GetNamespace(), Specs: w.req.GetSpecs(), Kinds: w.req.GetKinds(),
-		Since: w.at.since, Limit: watchPage, WaitNanos: int64(watchWait), Erasure: w.node.catalog.machine.Erased().Number,
+		Since: w.at.since, Limit: watchPage, Erasure: w.node.catalog.machine.Erased().Number,
 	}
 }
 
 // startAtNewest moves the cursor to the newest report of each shard. If a shard does not
-// answer, the watch later reads the shard from its oldest report, and the cursor's field
-// since leaves out the reports from before now.
+// answer, or this node does not know it yet, the watch later reads the shard from its oldest
+// report, and the cursor's field since leaves out the reports from before now.
 func (w *watch) startAtNewest(ctx context.Context) {
 	w.at.since = w.node.cfg.Now().Add(-watchSkew).UnixNano()
 	ctx, cancel := context.WithTimeout(ctx, watchBegin)
@@ -170,8 +159,12 @@ func (w *watch) pump(ctx context.Context, send func(*spexv1.WatchResponse) error
 	timer := time.NewTimer(beat)
 	defer timer.Stop()
 	for {
+		changed := w.node.catalog.changes.Changed()
+		w.followShards(ctx)
 		resp := &spexv1.WatchResponse{}
 		select {
+		case <-changed:
+			continue
 		case n := <-w.news:
 			w.addNews(n, resp)
 			w.addReadyNews(resp)
@@ -209,25 +202,33 @@ type shardFollower struct {
 	ask   *peerv1.ReadReportsRequest
 	// source is the other node that answered last, "" if none did.
 	source string
+	// awaited is the newest report that a child of the shard waits for. Up to there the follower
+	// tells at once how far it has come, also if no report passes the filters.
+	awaited uint64
+	// failed is set while the watch knows the shard as one that cannot be read.
+	failed bool
 }
 
 // run reads reports until ctx ends.
 func (f *shardFollower) run(ctx context.Context, news chan<- watchNews) {
 	pause := firstWatchPause
-	for failed := false; ; {
+	for {
+		if f.ask.WaitNanos = int64(watchWait); f.ask.GetAfterId() < f.awaited {
+			f.ask.WaitNanos = int64(watchDrain)
+		}
 		resp, err := f.read(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		n := watchNews{shard: f.shard, through: resp.GetThroughId(), reports: resp.GetReports(), gaps: resp.GetGaps(), err: err}
-		if err != nil || failed || n.through != f.ask.GetAfterId() || len(n.gaps) > 0 {
+		if err != nil || f.failed || n.through != f.ask.GetAfterId() || len(n.gaps) > 0 {
 			select {
 			case news <- n:
 			case <-ctx.Done():
 				return
 			}
 		}
-		if failed = err != nil; !failed {
+		if f.failed = err != nil; !f.failed {
 			f.ask.AfterId, pause = &n.through, firstWatchPause
 			continue
 		}

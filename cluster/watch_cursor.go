@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 
 	"github.com/spexio/spex/api"
-	"github.com/spexio/spex/ring"
 )
+
+// errMoreShards is the error of parseCursor for a cursor that is longer than the number of shards allows.
+var errMoreShards = api.BadCursor("names more shards than there are")
 
 // cursor is the position of a watch in every group. It is opaque to clients, and bound to
 // its cluster: in another cluster the same ids belong to other reports.
@@ -23,6 +25,13 @@ type cursor struct {
 
 func newCursor(clusterID string, shards uint32) *cursor {
 	return &cursor{cluster: clusterTag(clusterID), at: make([]uint64, shards+1)}
+}
+
+// extend makes room for so many shards.
+func (c *cursor) extend(shards int) {
+	for len(c.at) <= shards {
+		c.at = append(c.at, 0)
+	}
 }
 
 func clusterTag(id string) (tag [8]byte) {
@@ -59,8 +68,8 @@ func parseCursor(token, clusterID string, shards uint32) (*cursor, error) {
 	}
 	body = body[n:]
 	count, n := binary.Uvarint(body)
-	if n <= 0 || count > ring.MaxShards+1 || count > uint64(shards)+1 {
-		return bad("names more shards than there are")
+	if n <= 0 || count > uint64(shards)+1 {
+		return nil, errMoreShards
 	}
 	body = body[n:]
 	for i := range count {
