@@ -38,6 +38,12 @@ func (n *Node) ChangeMembership(ctx context.Context, req *peerv1.ChangeMembershi
 	}
 	if c.Kind == shard.TransferChange {
 		failpoint.Hit("cluster/transfer-received")
+	} else if r, _ := n.replica(id); r != nil {
+		release, err := r.holdSplits()
+		if err != nil {
+			return nil, err
+		}
+		defer release()
 	}
 	if err := g.Change(ctx, c); err != nil {
 		return nil, inDoubt(err)

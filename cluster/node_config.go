@@ -81,6 +81,9 @@ type NodeConfig struct {
 	// BeforeDelete is called by the leader of a shard between finding the
 	// instances that match and proposing their deletion. For tests: it may block.
 	BeforeDelete func(matched []*fsm.InstanceView)
+	// AtSplit is called at the stages of a split, which are named as the failpoints cluster/split-*. For tests: it may
+	// block until ctx ends. An error ends the work on the split, as a crash would.
+	AtSplit func(ctx context.Context, stage string) error
 
 	// The deterministic simulation sets the fields below. groups replaces the Raft groups, so
 	// that Store and Attach are not needed, background replaces the goroutines, and jitter
@@ -91,6 +94,9 @@ type NodeConfig struct {
 }
 
 func (c *NodeConfig) defaults() {
+	if c.AtSplit == nil {
+		c.AtSplit = func(context.Context, string) error { return nil }
+	}
 	if c.Now == nil {
 		c.Now = time.Now
 	}

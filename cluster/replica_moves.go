@@ -79,10 +79,20 @@ func (n *Node) catalogCurrent(ctx context.Context) bool {
 
 // openPlaced opens the shards that are placed here and not open, and reports whether one of
 // them is still being formed. since has the time at which openPlaced first saw each shard
-// that was being formed.
+// that was being formed, or that a split has made.
 func (n *Node) openPlaced(since map[uint32]time.Time) (forming bool) {
+	waited := func(id uint32) time.Duration {
+		if since[id].IsZero() {
+			since[id] = n.cfg.Now()
+		}
+		return n.cfg.Now().Sub(since[id])
+	}
 	for _, p := range n.catalog.machine.Placements() {
 		if !slices.Contains(p.GetReplicas(), n.cfg.Self.GetId()) {
+			continue
+		}
+		if n.catalog.machine.Origin(p.GetShard()) != nil {
+			forming = n.openChild(p.GetShard(), waited(p.GetShard())) || forming
 			continue
 		}
 		n.moving.Lock()
@@ -92,12 +102,9 @@ func (n *Node) openPlaced(since map[uint32]time.Time) (forming bool) {
 			continue
 		}
 		forming = true
-		if since[p.GetShard()].IsZero() {
-			since[p.GetShard()] = n.cfg.Now()
-		}
-		n.bootstrapShard(p, n.cfg.Now().Sub(since[p.GetShard()]))
+		n.bootstrapShard(p, waited(p.GetShard()))
 	}
-	return forming
+	return n.openUnfinished() || forming
 }
 
 // deleteMovedLoop deletes the replicas on this node that the catalog no longer places here.

@@ -36,6 +36,7 @@ func (r *replica) openState(cfg *shard.Config) error {
 	}
 	r.state, err = diskstate.Open(diskstate.Options{
 		Stores: n.states, Dir: files.StateDir(), Owner: files.ReplicaID(), CacheBytes: cmp.Or(n.cfg.RecordCacheBytes, defaultRecordCache), Logger: r.log,
+		After: r.divide,
 	})
 	if err != nil {
 		return err

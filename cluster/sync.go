@@ -66,6 +66,9 @@ func (r *replica) syncOnce(ctx context.Context) (more bool, err error) {
 	if loading, err := r.followRestore(ctx); loading {
 		return false, err
 	}
+	if err := r.followSplits(ctx); err != nil {
+		return false, err
+	}
 	if err := r.followErasures(ctx); err != nil {
 		return false, err
 	}
@@ -227,6 +230,9 @@ func (r *replica) modeAdopted(m fsm.ModelStatus) bool {
 
 // reportToCatalog proposes a report of the shard to the catalog.
 func (r *replica) reportToCatalog(ctx context.Context, report *statev1.ReportShard) error {
+	if len(report.GetItems()) == 0 && r.dividing() {
+		return nil // the catalog would ignore it, and the end of the split starts another round
+	}
 	ctx, cancel := context.WithTimeout(ctx, r.node.cfg.RouteBudget)
 	defer cancel()
 	_, err := r.node.catalog.propose(ctx, &statev1.Command{Principal: shard.SyncPrincipal, Kind: &statev1.Command_ReportShard{ReportShard: report}})

@@ -55,6 +55,13 @@ func (c *Catalog) Splitting() *statev1.Split {
 	return c.splitting
 }
 
+// Splits returns the fields Splits and Splitting of Layout.
+func (c *Catalog) Splits() (finished []*statev1.Split, splitting *statev1.Split) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.splits, c.splitting
+}
+
 // Origin returns the split that has made a shard, or is making it. It returns nil for any other shard.
 func (c *Catalog) Origin(shard uint32) *statev1.Split {
 	c.mu.RLock()

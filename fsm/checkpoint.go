@@ -201,6 +201,9 @@ func (s *Shard) applyStored(index uint64, data []byte) (results []Result, err er
 	if err := s.Err(); err != nil {
 		return nil, err
 	}
+	if s.lineage.dividing != nil {
+		return nil, fmt.Errorf("entry %d: %w", index, errUndivided)
+	}
 	defer func() {
 		switch p := recover().(type) {
 		case nil:

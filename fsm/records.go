@@ -84,7 +84,7 @@ type records struct {
 }
 
 func newRecords(store kv.Store, limit int, fail func(error)) *records {
-	rs := &records{store: store, limit: limit, bounds: usualBounds, fail: fail, cache: map[Key]*cached{}, contents: contents{slots: allSlots, nextClass: 1}}
+	rs := &records{store: store, limit: limit, bounds: usualBounds, fail: fail, cache: map[Key]*cached{}, contents: contents{slots: AllSlots(), nextClass: 1}}
 	rs.names = &sharedNames{}
 	rs.forgetExpiring()
 	return rs

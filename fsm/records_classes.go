@@ -114,12 +114,12 @@ func (c *class) lowerFloors(to int64) {
 func (c *class) index(kind byte) timeIndex { return timeIndex{kind, c.number, c.spec.Namespace} }
 
 // recounted returns the class with changes of its counts, and without the records of other slots.
-func (c *class) recounted(changes map[uint16]int, slots slotRange) *class {
+func (c *class) recounted(changes map[uint16]int, slots Slots) *class {
 	next := &class{classKey: c.classKey, number: c.number, floors: c.floors}
 	var b []byte
 	var last uint16
 	emit := func(slot uint16, n int) {
-		if n > 0 && slots.has(slot) {
+		if n > 0 && slots.Has(slot) {
 			b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(slot-last)), uint64(n))
 			last, next.count = slot, next.count+n
 		}
@@ -162,7 +162,7 @@ type contents struct {
 	classes   map[uint32]*class
 	nextClass uint32
 	// slots has the slots whose keys count. sweepFrom is the first key that may be of another slot; it is empty if none is.
-	slots     slotRange
+	slots     Slots
 	sweepFrom string
 	// obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
 	obsolete bool
@@ -170,7 +170,7 @@ type contents struct {
 
 func (c *contents) pair() kv.Pair {
 	b := []byte{storeFormat}
-	for _, n := range []uint32{c.nextClass, uint32(c.slots.first), uint32(c.slots.end)} {
+	for _, n := range []uint32{c.nextClass, c.slots.First, c.slots.End} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
 	return kv.Pair{Key: []byte{contentsKind}, Value: append(b, c.sweepFrom...)}
@@ -183,7 +183,7 @@ func (c *contents) load(store kv.Reader, value string) (err error) {
 	if format := u.uvarint(); format != storeFormat {
 		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: upgrade the node", format, storeFormat)
 	}
-	c.nextClass, c.slots.first, c.slots.end = uint32(u.uvarint()), uint16(u.uvarint()), uint16(u.uvarint())
+	c.nextClass, c.slots.First, c.slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
 	c.sweepFrom, c.classes = u.data, map[uint32]*class{}
 	err = store.Scan([]byte{classKind}, []byte{classKind + 1}, false, func(key, value []byte) bool {
 		u := unpacker{string(value)}
@@ -197,7 +197,7 @@ func (c *contents) load(store kv.Reader, value string) (err error) {
 }
 
 // narrow counts only the records of some slots from now on.
-func (c *contents) narrow(slots slotRange) {
+func (c *contents) narrow(slots Slots) {
 	classes := map[uint32]*class{}
 	for number, old := range c.classes {
 		if next := old.recounted(nil, slots); next.count > 0 {

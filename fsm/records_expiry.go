@@ -55,7 +55,7 @@ func (rs *records) readAhead(q *expiryQueue) error {
 	if len(rs.classes) > 0 {
 		after, end := append(appendExpiryKey(nil, q.horizon), 0), []byte{expiryKind, byte(flagIf(untimed, 1)) + 1}
 		err := rs.store.Scan(after, end, false, func(encoded, _ []byte) bool {
-			if key, _ := identifierIn(encoded); rs.slots.owns(key) && !rs.overrides(key) {
+			if key, _ := identifierIn(encoded); rs.slots.Owns(key) && !rs.overrides(key) {
 				at, _ := cutTime(encoded[2:])
 				next.add(expiry{untimed, at, key})
 			}

@@ -130,7 +130,7 @@ func (c *contents) scanIndex(store kv.Reader, x timeIndex, first, last int64, ba
 	var in indexed
 	return store.Scan(x.appendKey(nil, first, ""), end, backward, func(key, value []byte) bool {
 		at, id := cutTime(key[len(prefix):])
-		if in = (indexed{id: string(id), at: at, createdAt: at}); !c.slots.owns(Key{x.namespace, in.id}) {
+		if in = (indexed{id: string(id), at: at, createdAt: at}); !c.slots.Owns(Key{x.namespace, in.id}) {
 			return true
 		}
 		if len(value) > 0 {
@@ -166,7 +166,7 @@ func (c *contents) read(store kv.Reader, keys []Key) ([]storedRecord, error) {
 		encoded[i] = buf[start:]
 	}
 	err := store.Get(encoded, func(i int, value []byte) {
-		if c.slots.owns(keys[i]) {
+		if c.slots.Owns(keys[i]) {
 			values[i] = storedRecordOf(value)
 		}
 	})
@@ -183,6 +183,6 @@ func (c *contents) scanRecords(store kv.Reader, from, to []byte, visit func(key 
 	}
 	return store.Scan(from, to, false, func(encoded, value []byte) bool {
 		key, _ := identifierIn(encoded)
-		return !c.slots.owns(key) || visit(key, value)
+		return !c.slots.Owns(key) || visit(key, value)
 	})
 }

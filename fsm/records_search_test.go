@@ -90,9 +90,9 @@ func (c *crowd) change() {
 }
 
 // all returns the instances of some slots, which it asks for one by one.
-func (c *crowd) all(slots slotRange) (list []Candidate) {
+func (c *crowd) all(slots Slots) (list []Candidate) {
 	for _, key := range c.keys {
-		if v, ok := c.s.Instance(key); ok && slots.owns(key) {
+		if v, ok := c.s.Instance(key); ok && slots.Owns(key) {
 			list = append(list, Candidate{v, c.s.endingOf(v.spec, v.State) >= doubtful})
 		}
 	}
@@ -170,7 +170,7 @@ func TestListsAgreeWithSingleReads(t *testing.T) {
 	long.Checks(t, 20)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)
-		all := c.all(allSlots)
+		all := c.all(AllSlots())
 		want, _ := c.s.Due(c.now.Add(15*time.Hour), -1)
 		for _, s := range append(c.cached.shards(), c.s) {
 			for range 8 {
@@ -189,13 +189,13 @@ func TestANarrowedShardHasOnlyItsSlots(t *testing.T) {
 	long.Checks(t, 10)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)
-		one, slots := c.cached.copies[1], rapid.SampledFrom([]slotRange{{0, 8192}, {8192, 16384}, {4096, 8192}}).Draw(rt, "slots")
+		one, slots := c.cached.copies[1], rapid.SampledFrom([]Slots{{0, 8192}, {8192, 16384}, {4096, 8192}}).Draw(rt, "slots")
 		mustCheckpoint(t, one.Shard)
 		one.narrow(slots)
 		all := c.all(slots)
 		for more := true; more; {
 			due, _ := one.Due(c.now.Add(100*time.Hour), -1)
-			if c.check(one.Shard, all); one.Stats().Instances != len(all) || slices.ContainsFunc(due, func(d Due) bool { return !slots.owns(d.Ref.Key) }) {
+			if c.check(one.Shard, all); one.Stats().Instances != len(all) || slices.ContainsFunc(due, func(d Due) bool { return !slots.Owns(d.Ref.Key) }) {
 				rt.Fatalf("%+v for %d instances; due are %v", one.Stats(), len(all), due)
 			}
 			var err error

@@ -7,21 +7,11 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/kv"
-	"github.com/spexio/spex/ring/slot"
 )
-
-// slotRange has the slots from first up to, but without, end.
-type slotRange struct{ first, end uint16 }
-
-var allSlots = slotRange{0, slot.Count}
-
-func (r slotRange) has(slot uint16) bool { return r.first <= slot && slot < r.end }
-
-func (r slotRange) owns(key Key) bool { return r == allSlots || r.has(slot.Of(key.Namespace, key.ID)) }
 
 // narrow makes the shard ignore the records of all other slots, in a time that does not depend on their number. The caller holds
 // the locks writing and mu, and the last checkpoint has every record. The next one makes the change durable.
-func (s *Shard) narrow(slots slotRange) {
+func (s *Shard) narrow(slots Slots) {
 	rs := s.records
 	if len(rs.changed) > 0 {
 		panic("a shard is narrowed although its store lacks records")
@@ -56,7 +46,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 			c.sweepFrom = string(encoded)
 			return false
 		}
-		if key, ok := identifierIn(encoded); ok && !c.slots.owns(key) || encoded[0] == classKind && c.classes[binary.BigEndian.Uint32(encoded[1:])] == nil {
+		if key, ok := identifierIn(encoded); ok && !c.slots.Owns(key) || encoded[0] == classKind && c.classes[binary.BigEndian.Uint32(encoded[1:])] == nil {
 			batch.Pairs = append(batch.Pairs, kv.Pair{Key: bytes.Clone(encoded)})
 		}
 		return true

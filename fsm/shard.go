@@ -277,6 +277,8 @@ func (s *Shard) applyCommand(cmd *statev1.Command) Result {
 		return s.applyErase(kind.Erase)
 	case *statev1.Command_MigrateInstances:
 		return s.applyMigrate(kind.MigrateInstances)
+	case *statev1.Command_SplitShard:
+		return s.applySplit(kind.SplitShard)
 	}
 	panic("supports accepts a command that Shard.applyCommand does not handle")
 }
@@ -287,7 +289,7 @@ func (s *Shard) supports(cmd *statev1.Command) bool {
 		*statev1.Command_DeleteInstance, *statev1.Command_MockInstance, *statev1.Command_InstallSpecification, *statev1.Command_ExtendModel,
 		*statev1.Command_SetModelMode, *statev1.Command_AcknowledgeOutbox,
 		*statev1.Command_FireTimeout, *statev1.Command_PruneInstance, *statev1.Command_SetRetention, *statev1.Command_DropSpecification, *statev1.Command_EndHold,
-		*statev1.Command_FollowRestore, *statev1.Command_RestoreRecords, *statev1.Command_Erase, *statev1.Command_MigrateInstances:
+		*statev1.Command_FollowRestore, *statev1.Command_RestoreRecords, *statev1.Command_Erase, *statev1.Command_MigrateInstances, *statev1.Command_SplitShard:
 		return true
 	}
 	return false

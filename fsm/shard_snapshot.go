@@ -52,6 +52,7 @@ func (s *Shard) view(records *recordsView) *snapshot.View {
 	header.RequestWindowNanos, header.Tombstones, header.ForgottenThrough = int64(s.retention.window), s.retention.tombstones, s.retention.forgotten
 	header.Restore, header.RestoredAt = s.restore.state, s.restore.ended
 	header.Erasure, header.ErasureIndex = s.erased.Number, s.erased.Index
+	header.Origin, header.Splits, header.Dividing = s.lineage.origin, s.lineage.splits, s.lineage.dividing
 	if s.level >= LevelLookup {
 		header.FeatureLevel = s.level
 	}

@@ -57,7 +57,7 @@ func (s *Shard) become(next *Shard) {
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
 	s.soonest, s.retention, s.tallies = 0, next.retention, next.tallies
-	s.restore, s.level, s.lastLevel = next.restore, next.level, next.level
+	s.restore, s.lineage, s.level, s.lastLevel = next.restore, next.lineage, next.level, next.level
 	s.erased, s.erasedBegins, s.marks.tree = next.erased, next.erasedBegins, next.marks.tree
 }
 
@@ -109,6 +109,9 @@ func (b *shardRestore) flush() error {
 		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.key.ID, in.seq)
 	}
 	if b.merge {
+		if b.checkOwned(r.key) != nil {
+			return fmt.Errorf("the instance %q belongs to another shard since a split: run the restore again", r.key.ID)
+		}
 		b.store(r)
 		return nil
 	}
@@ -170,6 +173,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		})
 		b.retention = retention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
 		b.restore.set(h.GetRestore(), h.GetRestoredAt())
+		b.lineage = lineageOf(h)
 		b.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		return nil
 	}

@@ -39,7 +39,9 @@ func (s Slots) Len() int { return max(int(s.End)-int(s.First), 0) }
 func (s Slots) Has(slot uint16) bool { return s.First <= uint32(slot) && uint32(slot) < s.End }
 
 // Owns reports whether the slot of an identifier is in the range.
-func (s Slots) Owns(key Key) bool { return s.Has(ring.SlotOf(key.Namespace, key.ID)) }
+func (s Slots) Owns(key Key) bool {
+	return s == AllSlots() || s.Has(ring.SlotOf(key.Namespace, key.ID))
+}
 
 // Overlap returns the slots that both ranges have. Its Len is 0 if there are none.
 func (s Slots) Overlap(o Slots) Slots {

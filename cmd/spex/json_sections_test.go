@@ -69,6 +69,7 @@ var jsonCommands = []jsonSection{
 	{"cluster pause, cluster resume", "cluster.PauseJSON", ""},
 	{"cluster placement", "cluster.PlacementJSON", "It has the values after the change."},
 	{"cluster settings", "cluster.SettingsJSON", ""},
+	{"cluster shards", "cluster.shardsJSON", ""},
 	{"cluster upgrade", "cluster.UpgradeJSON", ""},
 	{"recover", "cluster.RecoverJSON", ""},
 	{"refused list, refused send, refused discard", "main.refusedJSON", ""},

@@ -68,6 +68,13 @@ func (c Counts) Begin(spec Spec, first uint64) {
 	}
 }
 
+// Zero sets all counts to zero. The specifications stay.
+func (c Counts) Zero() {
+	for spec, old := range c {
+		c[spec] = &counts{first: old.first, of: map[model.Transition]*tally{}}
+	}
+}
+
 // Add counts a step by a version of a specification, at a time in Unix nanoseconds.
 func (c Counts) Add(spec Spec, version uint64, t model.Transition, now int64) {
 	all := c[spec]

@@ -107,6 +107,21 @@ func (s *Store) recordRemoval(id uint32, floor uint64) error {
 	})
 }
 
+// HasHad reports whether this node has a replica of a shard, or has had one.
+func (s *Store) HasHad(id uint32) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return false, ErrClosed
+	}
+	raw, err := s.db.getCopy(manifestKey(id))
+	if err != nil || raw != nil {
+		return raw != nil, err
+	}
+	was, _, err := s.readRemoval(id)
+	return was, err
+}
+
 // readRemoval reports whether a replica of the group was removed here, and returns the
 // term in which the next replica begins.
 func (s *Store) readRemoval(id uint32) (was bool, term uint64, err error) {

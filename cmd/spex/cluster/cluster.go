@@ -18,7 +18,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "cluster COMMAND",
 		Short: "Inspect the cluster, change its settings, and move replicas and leaders",
-	}, newClusterStatusCommand(a), newClusterSettingsCommand(a), newClusterPlanCommand(a), newClusterDrainCommand(a), newClusterActivateCommand(a),
+	}, newClusterStatusCommand(a), newClusterSettingsCommand(a), newClusterPlanCommand(a), newClusterShardsCommand(a), newClusterDrainCommand(a), newClusterActivateCommand(a),
 		newClusterDecommissionCommand(a), newClusterShrinkCommand(a), newClusterRemoveCommand(a), newClusterTransferCommand(a),
 		newClusterPauseCommand(a), newClusterResumeCommand(a), newClusterPlacementCommand(a), newClusterUpgradeCommand(a))
 }

@@ -1,0 +1,180 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/signal"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	"github.com/spexio/spex/shard"
+)
+
+// seedPatience is how long a node waits for its replica of a parent to reach a split, before it asks for a copy of the child.
+const seedPatience = 30 * time.Second
+
+// births has the children that replicas on this node have seeded.
+type births struct {
+	// creating is held while the stores of a child are created: either with the state of its parent, or empty.
+	creating sync.Mutex
+
+	mu sync.Mutex // guards unopened
+	// unopened waits for birthLoop, which wake wakes.
+	unopened []uint32
+	wake     signal.Wake
+}
+
+// divide completes a split on this replica. It runs when the state is opened, and after each entry, so it is repeated after a crash.
+// The checkpoint with the split is the first state of both shards: the child gets a clone of it, which it divides when it opens.
+func (r *replica) divide(state *diskstate.Machine) error {
+	machine := state.Shard()
+	if s := machine.Dividing(); s != nil {
+		if err := r.seed(state, s); err != nil {
+			return fmt.Errorf("seed shard %d: %w", s.GetChild(), err)
+		}
+		if err := machine.Divide(r.id); err != nil {
+			return fmt.Errorf("divide the shard: %w", err)
+		}
+		state.Sweep()
+		failpoint.Hit("cluster/split-divided")
+		if err := r.node.cfg.AtSplit(r.ctx, "divided"); err != nil {
+			return err
+		}
+	}
+	if n := len(machine.Splits()); n != r.splits { // also after a copy
+		r.splits = n
+		r.divided.Fire()
+		r.verdicts.WakeAll()
+	}
+	return nil
+}
+
+// seed makes this node's replica of the child. On the child that is its Raft state, and on the parent the clone.
+func (r *replica) seed(state *diskstate.Machine, s *statev1.Split) error {
+	n := r.node
+	if r.id == s.GetChild() {
+		stores, err := n.openStores(r.id)
+		if err != nil {
+			return err
+		}
+		return shard.Seed(shard.Stores{Logs: stores.Logs(), Stable: stores.Stable(), Snapshots: stores.Snapshots()}, s.GetIndex(), s.GetVoters())
+	}
+	failpoint.Hit("cluster/split-applied")
+	if err := n.cfg.AtSplit(r.ctx, "applied"); err != nil || !slices.Contains(s.GetVoters(), n.cfg.Self.GetId()) {
+		return err
+	}
+	if _, err := state.Shard().Checkpoint(); err != nil {
+		return err
+	}
+	n.births.creating.Lock()
+	defer n.births.creating.Unlock()
+	// A replica that is there, or was, may have voted or acknowledged entries. A new one with the first state would not know.
+	if had, err := n.cfg.Store.HasHad(s.GetChild()); had || err != nil {
+		return err
+	}
+	if err := state.CloneTo(n.cfg.Store.StateDir(s.GetChild())); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	failpoint.Hit("cluster/split-cloned")
+	if err := n.cfg.AtSplit(r.ctx, "cloned"); err != nil {
+		return err
+	}
+	if _, err := n.openStores(s.GetChild()); err != nil {
+		return err
+	}
+	failpoint.Hit("cluster/split-seeded")
+	if err := n.cfg.AtSplit(r.ctx, "seeded"); err != nil {
+		return err
+	}
+	n.births.mu.Lock()
+	defer n.births.mu.Unlock()
+	n.births.unopened = append(n.births.unopened, s.GetChild())
+	n.births.wake.Set()
+	return nil
+}
+
+// birthLoop opens the children that were seeded here. It needs no catalog. While a split is announced, it also has the parent
+// write a checkpoint, so that little is left to write during the pause.
+func (n *Node) birthLoop(ctx context.Context) {
+	var prepared uint32
+	for {
+		changed := n.catalog.changes.Changed()
+		if s := n.catalog.machine.Splitting(); s.GetChild() > prepared {
+			prepared = s.GetChild()
+			if r, _ := n.replica(s.GetParent()); r != nil {
+				_ = r.state.Checkpoint(ctx) // the split writes what is left, and reports a failure
+			}
+		}
+		select {
+		case <-changed:
+		case <-n.births.wake:
+			n.openSeeded()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (n *Node) openSeeded() {
+	n.births.mu.Lock()
+	children := n.births.unopened
+	n.births.unopened = nil
+	n.births.mu.Unlock()
+	n.moving.Lock()
+	defer n.moving.Unlock()
+	for _, id := range children {
+		n.openReplica(id)
+	}
+	n.catalog.changes.Fire() // the catalog may have moved these children elsewhere long ago
+}
+
+// openChild opens a shard that a split has made and that is placed here, unless it is better to wait until a replica on this node
+// seeds it. Otherwise the shard opens empty, and gets a copy. waited is for how long the node has known the shard.
+func (n *Node) openChild(id uint32, waited time.Duration) (waits bool) {
+	if r, refused := n.replica(id); r != nil || refused != nil {
+		return false
+	}
+	if waited < seedPatience && n.willSeed(id) {
+		return true
+	}
+	n.moving.Lock()
+	defer n.moving.Unlock()
+	n.births.creating.Lock()
+	_, _ = n.openStores(id) // openReplica meets the error again
+	n.births.creating.Unlock()
+	n.openReplica(id)
+	return false
+}
+
+// willSeed reports whether a replica on this node has yet to reach the split that has made a shard.
+func (n *Node) willSeed(id uint32) bool {
+	s := n.catalog.machine.Origin(id)
+	if s == nil || !slices.Contains(s.GetVoters(), n.cfg.Self.GetId()) || !n.placedHere(s.GetParent()) {
+		return false
+	}
+	parent, refused := n.replica(s.GetParent())
+	if parent == nil {
+		return refused == nil && n.willSeed(s.GetParent())
+	}
+	return parent.splitInto(id) == nil && parent.group.Status().Halted == nil
+}
+
+// openUnfinished opens the child of the split that is under way if the parent here has passed the split by a copy, and so seeded
+// nothing. The child may need this vote. It must not open sooner, or it might be empty on all nodes. openUnfinished reports
+// whether a split is under way.
+func (n *Node) openUnfinished() (splitting bool) {
+	s := n.catalog.machine.Splitting()
+	if s == nil {
+		return false
+	}
+	if parent, _ := n.replica(s.GetParent()); parent != nil && slices.Contains(parent.splitInto(s.GetChild()).GetVoters(), n.cfg.Self.GetId()) {
+		n.openChild(s.GetChild(), seedPatience)
+	}
+	return true
+}

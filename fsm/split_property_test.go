@@ -1,0 +1,242 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/ring"
+)
+
+func splitCommand(s *statev1.Split) *statev1.Command {
+	return &statev1.Command{Kind: &statev1.Command_SplitShard{SplitShard: s}}
+}
+
+// divided does what the owner of a shard does after a split, and returns the child.
+func divided(t testing.TB, parent *Shard) *Shard {
+	t.Helper()
+	s, child := parent.Dividing(), NewShard()
+	if err := child.Restore(bytes.NewReader(dump(t, parent))); err != nil {
+		t.Fatal(err)
+	}
+	for id, half := range map[uint32]*Shard{s.GetParent(): parent, s.GetChild(): child} {
+		if err := half.Divide(id); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return child
+}
+
+// A shard that is split at random points gives the responses of one that is not, and its pieces add up to the same state.
+func TestSplitShardsAreLikeOne(t *testing.T) {
+	long.Checks(t, 6)
+	rapid.Check(t, func(rt *rapid.T) {
+		w := newPieces(t, rt)
+		for range 60 {
+			w.step()
+		}
+		w.compare()
+	})
+}
+
+// pieces gives each entry to a shard that stays whole, and to the pieces of one that splits.
+type pieces struct {
+	*rapid.T
+	t      *testing.T
+	whole  *tills
+	shards []*Shard
+	sent   []*statev1.Command
+	keys   []Key
+}
+
+func newPieces(t *testing.T, rt *rapid.T) *pieces {
+	w := &pieces{T: rt, t: t, whole: newTills(t, loanRules+"transition_timeout: 3m\nprune_timeout: 20h\nprunable_states: all\n"), shards: []*Shard{NewShard()}}
+	w.whole.do(installCommand(orderKey, inline(t, content(order(), model.Init("new"), payStep)), sealed, 1))
+	if err := w.shards[0].Restore(bytes.NewReader(dump(t, w.whole.s))); err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []string{"t1", "t2", "t3", "t4", "o1", "o2"} {
+		w.keys = append(w.keys, Key{"default", id})
+		w.entry(w.begin(Key{"default", id}))
+	}
+	return w
+}
+
+// entry applies commands everywhere. Only the owner of an identifier may act on it, and the others must name a shard on the way to it.
+func (w *pieces) entry(cmds ...*statev1.Command) {
+	want := w.whole.entry(cmds...)
+	for n, s := range w.shards {
+		for i, got := range w.apply(s, cmds...) {
+			key := subjectOf(cmds[i])
+			switch {
+			case key == nil || s.Slots().Owns(KeyOf(key)):
+				if describe(got) != describe(want[i]) {
+					w.Fatalf("shard %d responds to %v with\n%s\nand the whole one with\n%s", n+1, cmds[i], describe(got), describe(want[i]))
+				}
+			case got.Err != nil:
+				moved := s.Origin() == nil || ChildSlots(s.Origin()).Owns(KeyOf(key))
+				if to := got.Err.MovedTo; !got.Err.NotApplied || moved != (to != 0) || moved && !ChildSlots(w.shards[to-1].Origin()).Owns(KeyOf(key)) {
+					w.Fatalf("shard %d refuses %v with %+v", n+1, cmds[i], *got.Err)
+				}
+			} // compare finds it if a command that was not refused had an effect
+		}
+	}
+}
+
+func (w *pieces) apply(s *Shard, cmds ...*statev1.Command) []Result {
+	results, err := s.Apply(w.whole.index, encode(w.t, w.whole.now, cmds...))
+	if err != nil {
+		w.Fatal(err)
+	}
+	return results
+}
+
+func (w *pieces) step() {
+	w.whole.now = w.whole.now.Add(rapid.SampledFrom([]time.Duration{0, 0, 0, 0, time.Second, time.Second, time.Minute, time.Minute, 2 * time.Hour, 13 * time.Hour}).Draw(w.T, "pause"))
+	switch key := rapid.SampledFrom(w.keys).Draw(w.T, "key"); rapid.IntRange(0, 15).Draw(w.T, "what") {
+	case 3, 4:
+		w.split(key)
+	case 5, 6:
+		due, _ := w.whole.s.Due(w.whole.now, 100)
+		for _, d := range due {
+			w.entry(d.Command())
+		}
+	case 7:
+		for _, c := range w.whole.s.Cases(StepRef{}, 2) {
+			w.entry(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
+		}
+	case 8:
+		w.entry(&statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{Number: w.whole.index, Namespace: key.Namespace, Instances: []*statev1.ErasedInstance{{Id: key.ID}}}}})
+	case 9:
+		s := rapid.SampledFrom(w.shards).Draw(w.T, "copied")
+		if err := s.Restore(bytes.NewReader(dump(w.t, s))); err != nil {
+			w.Fatal(err)
+		}
+	default:
+		cmds := []*statev1.Command{w.request(key), w.request(rapid.SampledFrom(w.keys).Draw(w.T, "key"))}
+		w.sent = append(w.sent, cmds...)
+		w.entry(cmds...)
+	}
+}
+
+// split splits the owner of an identifier just before or after it.
+func (w *pieces) split(key Key) {
+	n := slices.IndexFunc(w.shards, func(s *Shard) bool { return s.Slots().Owns(key) })
+	slots, at := w.shards[n].Slots(), uint32(ring.SlotOf(key.Namespace, key.ID))+rapid.Uint32Range(0, 1).Draw(w.T, "after")
+	if at == slots.First || at == slots.End {
+		return
+	}
+	w.whole.entry()
+	for i, s := range w.shards {
+		if i != n {
+			w.apply(s)
+		} else if err := w.apply(s, splitCommand(&statev1.Split{Parent: uint32(n + 1), Child: uint32(len(w.shards) + 1), ParentFirst: slots.First, First: at, End: slots.End}))[0].Err; err != nil {
+			w.Fatal(err)
+		}
+	}
+	w.shards = append(w.shards, divided(w.t, w.shards[n]))
+	w.compare()
+}
+
+func (w *pieces) requestID() string {
+	w.whole.requests++
+	return requestID(w.whole.now, w.whole.requests)
+}
+
+func (w *pieces) begin(key Key) *statev1.Command {
+	cmd := initCommand(key, &statev1.InitInstance{Spec: map[byte]string{'t': "till", 'o': "order"}[key.ID[0]], SpecVersion: 1, RequestId: w.requestID()})
+	w.sent = append(w.sent, cmd)
+	return cmd
+}
+
+func (w *pieces) request(key Key) *statev1.Command {
+	switch kind := rapid.IntRange(0, 9).Draw(w.T, "kind"); {
+	case kind == 5:
+		return w.begin(key)
+	case kind == 6:
+		return deleteCommand(key, &statev1.DeleteInstance{RequestId: w.requestID()})
+	case kind == 7:
+		return rapid.SampledFrom(w.sent).Draw(w.T, "again")
+	case key.ID[0] == 'o':
+		return stepCommand(key, oneOf(w.T, "pay", "ship"), "paid", &statev1.Step{RequestId: w.requestID()})
+	}
+	cmd := w.whole.command(key.ID, oneOf(w.T, "put 1 a", "take 1 a", "take 2 b", "lock", "rob>open"))
+	switch rapid.IntRange(0, 3).Draw(w.T, "with") {
+	case 1:
+		cmd.GetStep().After = []string{numbered("r", w.whole.requests+rapid.IntRange(1, 3).Draw(w.T, "cause"))}
+	case 2: // a source for each identifier: the marks that all share cover less in a piece than in the whole
+		position := &typesv1.Position{Source: key.ID, Major: rapid.Uint64Range(1, 9).Draw(w.T, "position"), Global: true}
+		cmd.GetStep().Observation = &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Position: position}
+	}
+	return cmd
+}
+
+func (w *pieces) compare() {
+	want, got := w.sum(w.whole.s), w.sum(w.shards...)
+	for _, what := range slices.Concat(slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got))) {
+		if got[what] != want[what] {
+			w.Fatalf("%d shards have %d, and the whole one %d of %s", len(w.shards), got[what], want[what], what)
+		}
+	}
+}
+
+// sum counts everything in shards that must not depend on how the identifiers are divided among them.
+func (w *pieces) sum(shards ...*Shard) map[string]uint64 {
+	sum := map[string]uint64{}
+	for _, s := range shards {
+		var of *statev1.Key
+		err := snapshot.Read(bytes.NewReader(dump(w.t, s)), func(raw []byte) error {
+			return snapshot.Decode(raw, func(r *statev1.Record) error {
+				switch r.GetKind().(type) {
+				case *statev1.Record_Instance:
+					of = proto.CloneOf(r.GetInstance().GetKey())
+					sum[r.String()]++
+				case *statev1.Record_History, *statev1.Record_Window:
+					sum[of.String()+r.String()]++
+				case *statev1.Record_Awaiting, *statev1.Record_Held:
+					sum[r.String()]++
+				case *statev1.Record_Report:
+					r.GetReport().Id = 0
+					sum[r.String()]++
+				case *statev1.Record_Deviation:
+					sum["deviation "+r.GetDeviation().GetTransition().String()] += r.GetDeviation().GetCount() + r.GetDeviation().GetConsequences().GetCount()
+				}
+				for _, t := range r.GetTally().GetTallies() {
+					sum["tally "+t.GetTransition().String()] += t.GetCount()
+				}
+				for i, c := range r.GetSpec().GetRuleCounts() {
+					for what, n := range map[string]uint64{"passed": c.GetPassed(), "broken": c.GetBroken(), "overdue": c.GetOverdue(), "withdrawn": c.GetWithdrawn()} {
+						sum[fmt.Sprint("rule ", i, what)] += n
+					}
+				}
+				return nil
+			})
+		})
+		if err != nil {
+			w.Fatal(err)
+		}
+		due, _ := s.Due(w.whole.now.Add(100*time.Hour), 100)
+		for _, d := range due {
+			sum[fmt.Sprint("deadline ", d)]++
+		}
+		stats := s.Stats()
+		sum["instances"] += uint64(stats.Instances)
+		sum["held"] += uint64(stats.Held)
+		sum["held bytes"] += uint64(s.heldBytes)
+		for key, p := range s.specs {
+			sum["uses of "+key.Name] += uint64(p.uses)
+		}
+	}
+	return sum
+}
