@@ -29,7 +29,7 @@ type resource struct {
 func resourcesAt(level uint32) []resource {
 	// A store is more compact than a backup, by how much depends on the data. Compactions need room too.
 	disk := resource{"disk space", func(n *spexv1.NodeStatus) usage { return n.GetSpace() }, 20, 200, 5, 2 << 30}
-	if level >= fsm.LevelSplit {
+	if level >= fsm.LevelDisk {
 		return []resource{disk}
 	}
 	// Earlier releases keep their instances in memory, and two snapshots on the disk.

@@ -45,13 +45,7 @@ func TestEachSlotExactlyOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			whole, m, _ := small(t)
-			states := map[uint32][]byte{}
-			for _, f := range m.Files {
-				var err error
-				if states[f.Shard], err = os.ReadFile(whole.String(join(m.Name, f.Name))); err != nil {
-					t.Fatal(err)
-				}
-			}
+			states := statesOf(t, whole, m)
 			c.change(m, states)
 			dir := rewrite(t, m, states)
 			if _, err := Verify(t.Context(), dir, "", silent); err == nil || !strings.Contains(err.Error(), c.says) {
@@ -66,6 +60,18 @@ func TestEachSlotExactlyOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func statesOf(t *testing.T, dir Dir, m *Manifest) map[uint32][]byte {
+	t.Helper()
+	states := map[uint32][]byte{}
+	for _, f := range m.Files {
+		var err error
+		if states[f.Shard], err = os.ReadFile(dir.String(join(m.Name, f.Name))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return states
 }
 
 // rewrite stores states as a backup, with the checksums that they have.
@@ -98,5 +104,30 @@ func TestManifestsNameSlotsOnceShardsCanSplit(t *testing.T) {
 		if err != nil || bytes.Contains(data, []byte(`"slots"`)) != slots || (m.Format == formatNumbered) == slots {
 			t.Errorf("level %d: %s, %v", level, data, err)
 		}
+	}
+}
+
+// Verify lets a machine judge each state, beyond checksums and slots.
+func TestVerifyFindsWhatNoNodeWouldLoad(t *testing.T) {
+	whole, m, _ := small(t)
+	states := statesOf(t, whole, m)
+	for shard := uint32(1); shard <= 2; shard++ {
+		var rest bytes.Buffer
+		if _, err := snapshot.NewView(0, func(emit func(*statev1.Record) error) error {
+			return snapshot.Read(bytes.NewReader(states[shard]), func(raw []byte) error {
+				return snapshot.Decode(raw, func(r *statev1.Record) error {
+					if r.GetSpec() != nil || r.GetModel() != nil {
+						return nil
+					}
+					return emit(r)
+				})
+			})
+		}).WriteTo(&rest); err != nil {
+			t.Fatal(err)
+		}
+		states[shard] = rest.Bytes()
+	}
+	if _, err := Verify(t.Context(), rewrite(t, m, states), "", silent); err == nil || !strings.Contains(err.Error(), "a specification that the snapshot does not have") {
+		t.Error(err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/kv"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -57,4 +58,20 @@ func (l *trialLoad) end(failed error) error {
 	return cmp.Or(failed, <-l.loaded)
 }
 
-func loadShard(r io.Reader) error { return fsm.NewShard().Restore(r) }
+func loadShard(r io.Reader) error {
+	machine, err := fsm.OpenShard(forgetful{kv.NewMemory()}, 0)
+	if err != nil {
+		return err
+	}
+	return machine.Restore(r)
+}
+
+// forgetful is a store that stays empty. A machine does not read what it has written while it loads a snapshot.
+type forgetful struct{ kv.Store }
+
+func (forgetful) Write(kv.Batch) error { return nil }
+
+func (forgetful) Replace(fill func(kv.Store) error) (kv.Store, error) {
+	next := forgetful{kv.NewMemory()}
+	return next, fill(next)
+}
