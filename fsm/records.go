@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/rules"
 )
 
 // The records of a shard are in a kv.Store, behind the write-back cache of this file. A record that has changed stays in the
@@ -181,7 +182,7 @@ func (rs *records) recordOf(c *cached) *record {
 func (r *record) copy() *record {
 	next, live := newInstance()
 	*next, *live = *r, *r.live
-	next.live = live
+	next.live, live.rules = live, rules.Clone(live.rules)
 	return next
 }
 

@@ -71,7 +71,6 @@ func (s *Shard) expireRulesAt(rec *record, now int64) *record {
 
 // takeResult stores, counts and reports what rules found.
 func (s *Shard) takeResult(p *specState, key Key, in *instance, res rules.Result) {
-	reported := in.rules.GetUnchecked()
 	in.rules = res.State
 	for passed := res.Passed; passed != 0; passed &= passed - 1 {
 		i := bits.TrailingZeros64(passed)
@@ -90,7 +89,7 @@ func (s *Shard) takeResult(p *specState, key Key, in *instance, res rules.Result
 			rules.Count(p.ruleCounts[i], f, time.Unix(0, s.now))
 		}
 		s.countFinding(p.key, f)
-		if in.keep(f); f.Kind != rules.Unchecked || reported&(1<<i) == 0 {
+		if in.keep(f); f.Kind != rules.Unchecked || res.WasUnchecked&(1<<i) == 0 {
 			s.reportFinding(p, key, in, f)
 		}
 	}

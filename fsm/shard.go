@@ -138,7 +138,7 @@ type instance struct {
 	migrated uint64
 	// trail is nil until the instance leaves the model.
 	trail *trail
-	// rules is immutable. It is nil until a rule or the timeout of a state has to remember something.
+	// rules changes in place. It is nil until a rule or the timeout of a state has to remember something.
 	rules *statev1.RuleState
 	// awaiting counts the steps of this incarnation that have no verdict.
 	awaiting uint32

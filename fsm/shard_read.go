@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -54,7 +55,7 @@ func (s *Shard) viewOf(r *record) *InstanceView {
 	v := &InstanceView{
 		spec: s.spec(in.spec), eras: s.erasOf(r), Adopted: in.adopted, positions: r.positions,
 		Key: r.key, Incarnation: in.incarnation, Spec: in.spec, CreatedAt: time.Unix(0, in.createdAt),
-		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, trail: in.trail, rules: in.rules,
+		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, trail: in.trail, rules: rules.Clone(in.rules),
 	}
 	v.RunViolation, v.Conformance = v.spec.message(in.trail.foundBy(in.seq)), v.spec.conformanceOf(in)
 	if v.RunViolation == nil {

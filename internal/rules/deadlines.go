@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -41,7 +40,7 @@ func Next(state *statev1.RuleState) (due int64, ok bool) {
 func (s *Set) Expire(state *statev1.RuleState, now int64) Result {
 	c := s.begin(state, nil)
 	c.expire(now)
-	return Result{State: c.state, Findings: c.findings}
+	return c.result()
 }
 
 // clock returns the time of the step by the clock of its instance, or the earliest time if it has none.
@@ -53,17 +52,11 @@ func (c *check) clock() int64 {
 }
 
 func (c *check) expire(now int64) {
-	shared := true
-	for i, d := range c.state.Deadlines {
-		if d.Overdue || d.Due >= now {
-			continue
+	for _, d := range c.state.Deadlines {
+		if !d.Overdue && d.Due < now {
+			c.findLate(d)
+			d.Overdue = true
 		}
-		if shared {
-			c.state.Deadlines, shared = slices.Clone(c.state.Deadlines), false
-		}
-		c.findLate(d)
-		c.state.Deadlines[i] = proto.CloneOf(d)
-		c.state.Deadlines[i].Overdue = true
 	}
 }
 
@@ -105,7 +98,7 @@ func (c *check) close(rule int, key string) {
 		return
 	}
 	d, bit := c.state.Deadlines[i], uint64(1)<<uint(rule) // 0 for StateTimeout
-	c.state.Deadlines = slices.Concat(c.state.Deadlines[:i], c.state.Deadlines[i+1:])
+	c.state.Deadlines, c.closed = slices.Delete(c.state.Deadlines, i, i+1), d
 	met := c.inTime(d)
 	if met {
 		c.passed |= bit
@@ -123,7 +116,7 @@ func (c *check) close(rule int, key string) {
 
 // abandon drops the deadlines of a rule that a step without a key may have met.
 func (c *check) abandon(r *rule) {
-	c.state.Deadlines = slices.DeleteFunc(slices.Clone(c.state.Deadlines), func(d *statev1.RuleDeadline) bool {
+	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
 		return int(d.Rule) == r.index && !d.Overdue && c.inTime(d)
 	})
 }
@@ -148,10 +141,15 @@ func (c *check) open(rule int, key string, within value) *cause {
 	case rule != StateTimeout && key != "" && (keys >= spec.MaxKeys || size > spec.MaxTotalsBytes):
 		return &cause{reason: overLimit}
 	}
-	c.state.Deadlines = append(slices.Clip(c.state.Deadlines), &statev1.RuleDeadline{
+	d := c.closed
+	if d == nil {
+		d = &statev1.RuleDeadline{}
+	}
+	c.state.Deadlines, c.closed = append(c.state.Deadlines, d), nil
+	*d = statev1.RuleDeadline{
 		Rule: int32(rule), Key: key, Seq: c.Seq, Action: c.Action, Within: within.n.clamped(),
 		Due: within.n.plus(numberOf(c.clock())).clamped(), EventDue: within.n.plus(numberOf(c.time())).clamped(),
-	})
+	}
 	return nil
 }
 

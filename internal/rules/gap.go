@@ -11,7 +11,7 @@ import (
 // be late.
 func (c *check) bridge() {
 	c.state.Incomplete |= 1<<len(c.set.rules) - 1
-	c.state.Deadlines = slices.DeleteFunc(slices.Clone(c.state.Deadlines), func(d *statev1.RuleDeadline) bool {
+	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
 		over := uint(d.Rule) >= uint(len(c.set.rules)) || slices.ContainsFunc(c.set.rules[d.Rule].Expect, c.Gap)
 		if over && d.Overdue && !d.Unreported {
 			f := c.findLate(d)

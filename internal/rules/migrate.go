@@ -107,13 +107,13 @@ type Migrated struct {
 // is more work than maxWork, it replays only the last step.
 func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	state := c.carry(p)
-	replayed := state
+	replayed := Clone(state)
 	timed := !p.SameTimeout && (len(c.to.timeouts) > 0 || state.EventClock)
 	for seq := p.First; seq <= p.Last && (timed || len(c.rebuilt.byAction) > 0); seq++ {
 		if m.Work > maxWork {
 			seq, p.First = p.Last, p.Last
 			state = c.carry(p)
-			replayed = state
+			replayed = Clone(state)
 		}
 		st := p.Step(seq)
 		m.Work += (1 + len(c.rebuilt.byAction[st.Action])) * weight(replayed)

@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -19,8 +21,8 @@ const (
 	Timeout   = typesv1.ReportKind_REPORT_KIND_TIMEOUT
 )
 
-// Set has the rules and timeouts of a specification. It is immutable, and so are the states that it takes and returns. The state of
-// a new instance is nil.
+// Set has the rules and timeouts of a specification. It is immutable. Check and Expire change the state of an instance in place, so
+// a reader keeps a Clone. The state of a new instance is nil.
 type Set struct {
 	rules    []*rule
 	byAction map[string][]use
@@ -141,22 +143,38 @@ type Result struct {
 	Findings []*typesv1.Finding
 	// Passed is the set of the rules that the step fulfilled, or whose deadline it met.
 	Passed uint64
+	// WasUnchecked is the set of the rules that were unchecked before.
+	WasUnchecked uint64
 }
 
-// check is the work on one step. It owns its state, but not the slices of the state.
+// check is the work on one step.
 type check struct {
 	*Step
 	set      *Set
 	state    *statev1.RuleState
 	findings []*typesv1.Finding
 	passed   uint64
+	// wasUnchecked is that of the result.
+	wasUnchecked uint64
+	// closed is a deadline that has ended, whose memory the next one takes.
+	closed *statev1.RuleDeadline
 }
 
-func (s *Set) begin(old *statev1.RuleState, st *Step) check {
-	return check{Step: st, set: s, state: &statev1.RuleState{
-		Totals: old.GetTotals(), Deadlines: old.GetDeadlines(), Incomplete: old.GetIncomplete(), Full: old.GetFull(),
-		Broken: old.GetBroken(), Unchecked: old.GetUnchecked(), Late: old.GetLate(), EventClock: old.GetEventClock(),
-	}}
+func (s *Set) begin(state *statev1.RuleState, st *Step) check {
+	if state == nil {
+		state = &statev1.RuleState{}
+	}
+	return check{Step: st, set: s, state: state, wasUnchecked: state.Unchecked}
+}
+
+func (c *check) result() Result { return Result{c.state, c.findings, c.passed, c.wasUnchecked} }
+
+// Clone returns a copy of a state that shares nothing with it.
+func Clone(state *statev1.RuleState) *statev1.RuleState {
+	if state == nil {
+		return nil
+	}
+	return proto.CloneOf(state)
 }
 
 // Concerns reports whether Check may do anything for a step with this action and target.
@@ -182,7 +200,7 @@ func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
 	}
 	c.timeState()
 	c.expire(c.clock())
-	return Result{c.state, c.findings, c.passed}
+	return c.result()
 }
 
 // apply applies one rule. It returns why the rule is unchecked, or nil.
@@ -231,6 +249,9 @@ func (c *check) require(r *rule, key string, totals []value) *cause {
 
 // key returns the values of the fields of per, as a list of texts.
 func (c *check) key(r *rule) (string, *cause) {
+	if len(r.Per) == 0 {
+		return "", nil
+	}
 	key := make([]byte, 0, 64)
 	for _, field := range r.Per {
 		t := c.set.types[field]

@@ -110,12 +110,11 @@ func (c *check) add(r *rule, key string, e entry, totals []value) bool {
 		values = appendValue(values, v)
 	}
 	next := appendBytes(appendBytes(append(make([]byte, 0, 160), byte(r.index)), key), values)
-	before, after := c.state.Totals[:e.from], c.state.Totals[e.to:]
-	fits := len(before)+len(next)+len(after) <= spec.MaxTotalsBytes && (key == "" || e.keys < spec.MaxKeys)
+	fits := len(c.state.Totals)-(e.to-e.from)+len(next) <= spec.MaxTotalsBytes && (key == "" || e.keys < spec.MaxKeys)
 	if !fits {
 		c.state.Full |= r.bit()
 		next = nil
 	}
-	c.state.Totals = slices.Concat(before, next, after)
+	c.state.Totals = slices.Replace(c.state.Totals, e.from, e.to, next...)
 	return fits
 }
