@@ -145,7 +145,7 @@ func (s *Shard) Unwritten() int64 { return s.unwritten.Load() }
 func (s *Shard) SetCacheBytes(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.records.limit = int(n); !s.applying {
+	if s.records.limit, s.records.openLimit = int(n), int(n/2); !s.applying {
 		s.records.shrink()
 		s.unwritten.Store(int64(s.records.changedSize))
 	}
@@ -224,7 +224,7 @@ func (s *Shard) end() {
 	}
 	s.soonest = min(s.soonest, rs.settleAll(s.spec))
 	rs.shrink()
-	if s.inMemory && rs.changedSize > rs.limit/2 {
+	if s.inMemory && rs.changedSize > rs.limit/2+rs.openSize { // what stays open would soon be written again
 		rs.must(rs.flush())
 	}
 	s.unwritten.Store(int64(rs.changedSize))

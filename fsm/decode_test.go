@@ -156,7 +156,7 @@ func TestCopiesAgree(t *testing.T) {
 	long.Checks(t, 30)
 	rapid.Check(t, func(rt *rapid.T) {
 		m := &trio{T: rt, t: t, machines: [3]*Shard{NewShard(), NewShard(), NewShard()}, now: base}
-		m.machines[1].records.limit = 0
+		m.machines[1].SetCacheBytes(0)
 		def := order()
 		withDeadlines(def, rapid.IntRange(0, 3).Draw(rt, "deadlines"))
 		mode := learning

@@ -140,7 +140,8 @@ func TestRecordsCountOnce(t *testing.T) {
 					rt.Fatalf("the snapshot gives another state: %v", err)
 				}
 				s, l.m = next, next
-				s.records.limit, s.marks.limit = 0, rapid.SampledFrom([]int{5, MaxSourceMarks}).Draw(rt, "marks")
+				s.SetCacheBytes(0)
+				s.marks.limit = rapid.SampledFrom([]int{5, MaxSourceMarks}).Draw(rt, "marks")
 			},
 			"": func(rt *rapid.T) {
 				for _, id := range ids {

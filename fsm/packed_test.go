@@ -2,7 +2,9 @@ package fsm
 
 import (
 	"bytes"
+	"slices"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -122,6 +124,36 @@ func TestIdleRecordsArePacked(t *testing.T) {
 		t.Errorf("got %+v, %+v", res, v)
 	}
 	l.refused(typesv1.Reason_REASON_REQUEST_ID_REUSED, stepCommand(first, "pay", "paid", &statev1.Step{RequestId: "r0"}))
+}
+
+// Busy instances with long histories that do not all fit stay open in part, and give way when others become busy.
+func TestSomeLongRecordsStayOpen(t *testing.T) {
+	l, s := newOrders(t, learning)
+	round := func(from, to int) {
+		for i := from; i < to; i++ {
+			l.do(stepCommand(Key{"default", numbered("k", i)}, "tick", "new", &statev1.Step{}))
+		}
+	}
+	for i := range 20 {
+		key := Key{"default", numbered("k", i)}
+		l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{})}, 200)...)
+	}
+	s.SetCacheBytes(int64(s.records.openSize) / 2) // five stay open
+	for _, from := range []int{0, 10} {
+		l.now = l.now.Add(time.Minute)
+		round(from, from+10)
+		stay := 0
+		for i := from; i < from+10; i++ {
+			if c := s.records.cache[Key{"default", numbered("k", i)}]; c != nil && c.open != nil {
+				stay++
+			}
+			round(i, i+1)
+		}
+		if stay < 3 || openRecords(s) > 5 {
+			t.Errorf("%d of the steps from %d on found their record open, and %d are", stay, from, openRecords(s))
+		}
+	}
 }
 
 func openRecords(s *Shard) (n int) {

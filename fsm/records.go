@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"time"
 
 	"github.com/spexio/spex/internal/kv"
 	"github.com/spexio/spex/internal/rules"
@@ -12,9 +13,13 @@ import (
 // say. So the cache decides no result, and a step changes no index.
 
 const (
-	// maxOpen is how many records a shard keeps open between two log entries. The records that were used last stay open, so
+	// maxOpen is how many short records a shard keeps open between two log entries. The records that were used last stay open, so
 	// that a busy instance is not packed and unpacked for each of its steps.
 	maxOpen = 1024
+	// A record is long if it takes more than longBytes when it is open. It is dear to unpack, so it stays open while there is room, and
+	// makes room only after longIdle without use.
+	longBytes = 16 << 10
+	longIdle  = int64(10 * time.Second)
 	// cachedBytes is about the memory of a cached identifier besides its record.
 	cachedBytes = 360
 )
@@ -57,6 +62,8 @@ type cached struct {
 	touched, opened, queued bool
 	// idle is set when the record may be packed, unless it is used before.
 	idle bool
+	// usedAt is the time of the last log entry that has used the record.
+	usedAt int64
 }
 
 func (c *cached) exists() bool { return c.open != nil || c.packed != "" }
@@ -78,6 +85,9 @@ type records struct {
 	limit, size, changedSize, openSize int
 	count                              int
 	bounds                             bounds
+	// openLimit bounds openSize. fresh counts the records that were opened since shrink, and now is the time of the log.
+	openLimit, fresh int
+	now              int64
 	// expiring has the tombstones whose requests have times, and the others.
 	expiring [2]expiryQueue
 	// writes counts the checkpoints that have ended.
@@ -85,10 +95,15 @@ type records struct {
 }
 
 func newRecords(store kv.Store, limit int, fail func(error)) *records {
-	rs := &records{store: store, limit: limit, bounds: usualBounds, fail: fail, cache: map[Key]*cached{}, contents: contents{slots: AllSlots(), nextClass: 1}}
+	rs := &records{store: store, limit: limit, openLimit: limit / 2, bounds: usualBounds, fail: fail, cache: map[Key]*cached{}, contents: contents{slots: AllSlots(), nextClass: 1}}
 	rs.names = &sharedNames{}
 	rs.forgetExpiring()
 	return rs
+}
+
+// setLike gives new records the settings of those that they replace.
+func (rs *records) setLike(old *records) {
+	rs.limit, rs.openLimit, rs.bounds, rs.fail = old.limit, old.openLimit, old.bounds, old.fail
 }
 
 func (rs *records) len() int { return rs.count }
@@ -115,7 +130,7 @@ func (rs *records) use(key Key) *cached {
 		rs.fetch([]Key{key})
 		c = rs.cache[key]
 	}
-	if c.idle = false; c.open == nil && c.packed != "" {
+	if c.idle, c.usedAt = false, rs.now; c.open == nil && c.packed != "" {
 		rs.reopen(c)
 	}
 	return c
@@ -131,6 +146,7 @@ func (rs *records) reopen(c *cached) {
 func (rs *records) setOpen(c *cached, r *record) {
 	if c.open, r.cached = r, c; !c.opened {
 		c.opened, rs.opened = true, append(rs.opened, c)
+		rs.fresh++
 	}
 }
 
@@ -314,19 +330,32 @@ func (rs *records) enqueue(c *cached) {
 	}
 }
 
-// shrink packs the open records that were used least recently, and drops the oldest that the store has, until the limits
-// hold. No log entry may be under way.
+// shrink packs open records, and drops the oldest that the store has, until the limits hold. No log entry may be under way.
 func (rs *records) shrink() {
-	for len(rs.opened) > maxOpen || len(rs.opened) > 0 && rs.openSize > rs.limit/2 {
-		c := shift(&rs.opened)
-		if c.open != nil && !c.idle {
-			c.idle, rs.opened = true, append(rs.opened, c)
-			continue
-		}
+	// If more are busy than fit, the newest give way. So some stay open, while in turns each would be packed before its next use.
+	for n := len(rs.opened) - 1; n >= 0 && rs.openSize > rs.openLimit; n-- {
+		c := rs.opened[n]
+		rs.opened[n], rs.opened = nil, rs.opened[:n]
 		if c.opened = false; c.open != nil {
 			rs.close(c)
 		}
 	}
+	for range 16 + 4*rs.fresh {
+		tight := rs.openSize > rs.openLimit/4*3
+		if !tight && len(rs.opened) <= maxOpen || len(rs.opened) == 0 {
+			break
+		}
+		switch c := shift(&rs.opened); {
+		case c.open == nil:
+			c.opened = false
+		case c.openSize <= longBytes && c.idle, tight && rs.now-c.usedAt > longIdle:
+			c.opened = false
+			rs.close(c)
+		default:
+			c.idle, rs.opened = true, append(rs.opened, c)
+		}
+	}
+	rs.fresh = 0
 	for len(rs.queued) > 0 && rs.size+rs.openSize > rs.limit {
 		c := shift(&rs.queued)
 		if c.queued = false; !c.changed && c.open == nil && rs.cache[c.key] == c {

@@ -87,8 +87,9 @@ func (s *Shard) clear() {
 	applied, now, term, uploads, log := s.applied, s.now, s.ledTerm, s.stage, s.reports
 	s.reset()
 	old := s.records
-	s.records = newRecords(old.store, old.limit, old.fail)
-	s.records.obsolete, s.records.bounds = true, old.bounds
+	s.records = newRecords(old.store, 0, nil)
+	s.records.setLike(old)
+	s.records.obsolete = true
 	s.applied, s.now, s.ledTerm, s.stage, s.reports = applied, now, term, uploads, log
 }
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"github.com/tidwall/btree"
@@ -67,7 +68,7 @@ type Shard struct {
 // NewShard returns the machine of an empty shard that keeps its instances in memory.
 func NewShard() *Shard {
 	s := newShard(kv.NewMemory(), memoryCacheBytes)
-	s.inMemory = true
+	s.inMemory, s.records.openLimit = true, math.MaxInt
 	return s
 }
 
@@ -309,6 +310,7 @@ func (s *Shard) begin(commands []*statev1.Command) {
 		s.soonest = 0 // other deadlines may count now
 	}
 	s.lastLevel = s.level
+	s.records.now = s.now
 	s.prefetch(commands)
 	s.expire(len(commands))
 	s.expireErased()

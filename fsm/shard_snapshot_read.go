@@ -48,7 +48,7 @@ func (s *Shard) Restore(r io.Reader) error {
 func (s *Shard) become(next *Shard) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next.records.limit, next.records.bounds, next.records.fail = s.records.limit, s.records.bounds, s.fail
+	next.records.setLike(s.records)
 	s.applying, s.headIsStale, s.unfinished = false, false, nil
 	s.checkpointed.Store(next.Checkpointed())
 	s.unwritten.Store(0)
