@@ -228,12 +228,13 @@ func (j *judge) close(ctx context.Context) error {
 func (r *replica) judgeLoop(ctx context.Context) {
 	// Nothing wakes the loop after a failed proposal, so it also looks for cases at
 	// intervals.
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
+	check := time.NewTimer(signal.UntilNext(time.Second))
+	defer check.Stop()
 	for {
 		select {
 		case <-r.judgeWake:
-		case <-ticker.C:
+		case <-check.C:
+			check.Reset(signal.UntilNext(time.Second))
 		case <-ctx.Done():
 			return
 		}

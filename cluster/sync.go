@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -32,9 +33,7 @@ const (
 // syncLoop keeps the shard and the catalog in step while this node leads the shard: it
 // compares their states and removes the differences.
 func (r *replica) syncLoop(ctx context.Context) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
+	for idle := false; ; {
 		changed := r.node.catalog.changes.Changed()
 		more, err := r.syncOnce(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -43,17 +42,19 @@ func (r *replica) syncLoop(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if sleep(ctx, syncPause) != nil {
+		if !idle && sleep(ctx, syncPause) != nil {
 			return
 		}
+		idle = false
 		if more && err == nil {
 			continue
 		}
 		select {
 		case <-changed:
 		case <-r.syncWake:
-		case <-ticker.C:
+		case <-time.After(signal.UntilNext(time.Second)):
 			r.inStep.Store(0)
+			idle = true
 		case <-ctx.Done():
 			return
 		}

@@ -127,9 +127,8 @@ func (g *Group) setTrailingLogs() error {
 	if g.cfg.Stores.LogSize != nil {
 		bytes, entries = g.cfg.Stores.LogSize()
 	}
-	rc := g.raft.ReloadableConfig()
-	rc.TrailingLogs = trailingLogs(g.cfg.TrailingBytes, bytes, entries)
-	if err := g.raft.ReloadConfig(rc); err != nil {
+	keep := trailingLogs(g.cfg.TrailingBytes, bytes, entries)
+	if err := g.stall.reload(func(rc *raft.ReloadableConfig) { rc.TrailingLogs = keep }); err != nil {
 		return fmt.Errorf("set how many entries group %d keeps after a snapshot: %w", g.cfg.ID, err)
 	}
 	return nil

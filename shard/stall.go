@@ -3,10 +3,13 @@ package shard
 import (
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spexio/spex/internal/signal"
 )
 
 // diskPatience is how long a write to the log may take before the leader stops its
@@ -46,6 +49,24 @@ type stall struct {
 	last atomic.Int64
 	// node is nil until Raft runs.
 	node atomic.Pointer[raft.Raft]
+	// newest is the index of the last entry that Raft began to write, and appended fires when it has changed.
+	newest   atomic.Uint64
+	appended signal.Broadcast
+	// reloading lets one goroutine at a time change Raft's settings.
+	reloading sync.Mutex
+}
+
+// reload changes settings of Raft. It does nothing before Raft runs.
+func (s *stall) reload(change func(*raft.ReloadableConfig)) error {
+	node := s.node.Load()
+	if node == nil {
+		return nil
+	}
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+	rc := node.ReloadableConfig()
+	change(&rc)
+	return node.ReloadConfig(rc)
 }
 
 func newStall() *stall { return &stall{start: time.Now().Add(-1)} }
@@ -97,6 +118,10 @@ func (l stallLog) IsMonotonic() bool {
 func (l stallLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
 func (l stallLog) StoreLogs(logs []*raft.Log) error {
+	if len(logs) > 0 {
+		l.stall.newest.Store(logs[len(logs)-1].Index)
+		l.stall.appended.Fire()
+	}
 	if async, ok := l.LogStore.(asyncLog); ok {
 		return l.storeAsync(async, logs)
 	}

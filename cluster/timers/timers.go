@@ -78,7 +78,11 @@ func (t *Timers) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		timer.Reset(t.ProposeDue(ctx))
+		wait := t.ProposeDue(ctx)
+		if wait == timerCheck {
+			wait = signal.UntilNext(timerCheck)
+		}
+		timer.Reset(wait)
 	}
 }
 
