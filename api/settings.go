@@ -15,13 +15,14 @@ func ClusterSettings(s fsm.Settings) *spexv1.ClusterSettings {
 	s = s.WithDefaults()
 	return &spexv1.ClusterSettings{
 		ReportRetention: s.ReportRetention, RequestWindow: durationpb.New(s.RequestWindow), Tombstones: s.Tombstones, SpecVersions: s.SpecVersions,
+		AutoSplit: s.AutoSplit,
 	}
 }
 
 // CheckSettings checks a request for a change of settings: it must change
 // something, and everything must be within its bounds.
 func CheckSettings(req *spexv1.ChangeSettingsRequest) error {
-	if req.ReportRetention == nil && req.RequestWindow == nil && req.Tombstones == nil && req.SpecVersions == nil {
+	if req.ReportRetention == nil && req.RequestWindow == nil && req.Tombstones == nil && req.SpecVersions == nil && req.AutoSplit == nil {
 		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "no setting is given: name one, such as request_window")
 	}
 	if req.RequestWindow != nil {
@@ -40,7 +41,7 @@ func CheckSettings(req *spexv1.ChangeSettingsRequest) error {
 
 // ChangeSettings returns the command for a request that CheckSettings accepts.
 func ChangeSettings(req *spexv1.ChangeSettingsRequest) *statev1.ChangeSettings {
-	c := &statev1.ChangeSettings{ReportRetention: req.ReportRetention, Tombstones: req.Tombstones, SpecVersions: req.SpecVersions}
+	c := &statev1.ChangeSettings{ReportRetention: req.ReportRetention, Tombstones: req.Tombstones, SpecVersions: req.SpecVersions, AutoSplit: req.AutoSplit}
 	if req.RequestWindow != nil {
 		nanos := int64(req.RequestWindow.AsDuration())
 		c.RequestWindowNanos = &nanos

@@ -16,6 +16,7 @@ type SettingsChange struct {
 	RequestWindow   *time.Duration
 	Tombstones      *uint64
 	SpecVersions    *uint64
+	AutoSplit       *bool
 }
 
 // Settings returns how much of the past the cluster keeps, and the defaults.
@@ -30,7 +31,7 @@ func (c *Client) Settings(ctx context.Context) (*spexv1.GetSettingsResponse, err
 // shards apply them within about a second. If an error does not have NotApplied set, the change may
 // have been applied, and the caller may repeat the call.
 func (c *Client) ChangeSettings(ctx context.Context, change SettingsChange) (*spexv1.ChangeSettingsResponse, error) {
-	req := &spexv1.ChangeSettingsRequest{ReportRetention: change.ReportRetention, Tombstones: change.Tombstones, SpecVersions: change.SpecVersions}
+	req := &spexv1.ChangeSettingsRequest{ReportRetention: change.ReportRetention, Tombstones: change.Tombstones, SpecVersions: change.SpecVersions, AutoSplit: change.AutoSplit}
 	if change.RequestWindow != nil {
 		req.RequestWindow = durationpb.New(*change.RequestWindow)
 	}

@@ -54,6 +54,7 @@ func (n *Node) GetPlan(ctx context.Context, _ *spexv1.GetPlanRequest) (*spexv1.G
 	for _, w := range p.GetWaiting() {
 		resp.Waiting = append(resp.Waiting, &spexv1.PlanWait{Shard: w.GetGroup(), Node: w.GetNode(), NodeName: n.nameOf(w.GetNode()), Why: w.GetWhy()})
 	}
+	resp.ShardAdvice = n.adviseShards(n.stateByGossip())
 	return resp, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -22,6 +23,14 @@ func (n *Node) Settings(ctx context.Context, _ *spexv1.GetSettingsRequest) (*spe
 
 // ChangeSettings changes the settings that are present in the request.
 func (n *Node) ChangeSettings(ctx context.Context, req *spexv1.ChangeSettingsRequest) (*spexv1.ChangeSettingsResponse, error) {
+	if req.AutoSplit != nil {
+		if err := n.catalog.refresh(ctx); err != nil {
+			return nil, err
+		}
+		if level := n.catalog.machine.Cluster().FeatureLevel; level < fsm.LevelZones {
+			return nil, fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "auto_split needs feature level %d, and the cluster is at level %d: finish its upgrade first", fsm.LevelZones, level)
+		}
+	}
 	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_ChangeSettings{ChangeSettings: api.ChangeSettings(req)}})
 	if err != nil {
 		return nil, err

@@ -54,7 +54,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 	for i, node := range nodes {
 		st := &spexv1.NodeStatus{
 			Id: node.GetId(), Name: node.GetName(), ClientAddress: node.GetClientAddress(), PeerAddress: node.GetPeerAddress(),
-			Gossip: gossip[node.GetId()], Reachable: answers[i] != nil, Version: answers[i].GetVersion(), FeatureLevel: node.GetFeatureLevel(),
+			Gossip: gossip[node.GetId()], Reachable: answers[i] != nil, Version: answers[i].GetVersion(), FeatureLevel: node.GetFeatureLevel(), Zone: node.GetZone(),
 			Space: answers[i].GetSpace(), Memory: answers[i].GetMemory(), Notifications: answers[i].GetNotifications(), Alarms: answers[i].GetAlarms(), HttpAddress: answers[i].GetHttpAddress(), State: nodeStates[n.catalog.machine.NodeState(node.GetId())],
 		}
 		if answers[i] != nil && answers[i].ClockOffsetNanos != nil {
@@ -94,6 +94,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 			}
 		}
 	}
+	n.assess(resp)
 	return resp, nil
 }
 

@@ -141,6 +141,9 @@ func (n *Node) PeerPlacement(ctx context.Context, _ *peerv1.PlacementRequest) (*
 	}
 	state, running, _ := n.placer.gatherState(ctx)
 	next, waiting := plan.Next(state)
+	if _, wait, _ := n.placer.growth(state, n.placer.lastCalm()); wait != "" {
+		waiting = append(waiting, plan.Waiting{Why: wait})
+	}
 	resp := &peerv1.PlacementResponse{
 		Steps: changesProto(plan.Steps(state)), Next: changesProto(next), Running: changesProto(running),
 		Paused: state.Settings.Paused, Replicas: uint32(state.Settings.Replicas), DeadAfterNanos: int64(state.Settings.DeadAfter),

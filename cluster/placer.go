@@ -52,6 +52,7 @@ func (p *placer) round(ctx context.Context, term uint64, changes *sync.WaitGroup
 	look, cancel := context.WithTimeout(ctx, 2*statusPatience)
 	state, _, seen := p.gatherState(look)
 	cancel()
+	seen.calm = p.grow(ctx, state)
 	p.remember(seen)
 	if p.splitNext(ctx, state) {
 		return true

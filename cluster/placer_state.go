@@ -92,10 +92,12 @@ type memory struct {
 	// full has the nodes that have stopped their shards for lack of disk space, each with the time
 	// since when the placer knows that.
 	full map[string]time.Time
+	// calm is for automatic splits.
+	calm calm
 }
 
 func newMemory() memory {
-	return memory{map[string]time.Time{}, map[groupKey]time.Time{}, map[uint32]groupMarks{}, map[string]bool{}, map[string]time.Time{}}
+	return memory{map[string]time.Time{}, map[groupKey]time.Time{}, map[uint32]groupMarks{}, map[string]bool{}, map[string]time.Time{}, calm{}}
 }
 
 // groupMarks has two marks from one term of a leader. Each mark is how far the leader had
@@ -225,12 +227,12 @@ func (v *clusterView) node(node *statev1.Node, state plan.NodeState, answer *pee
 		v.after.full[id] = full
 	}
 	if answered {
-		short, known = answer.GetSpace().GetLevel() > typesv1.SpaceLevel_SPACE_LEVEL_OK, true
+		short, known = shortOfSpace(answer.GetSpace()), true
 	}
 	if known {
 		v.after.short[id] = short
 	}
-	out := plan.Node{ID: id, Name: node.GetName(), State: state, Alive: answered || silent < aliveFor,
+	out := plan.Node{ID: id, Name: node.GetName(), Zone: node.GetZone(), State: state, Alive: answered || silent < aliveFor,
 		// A node short of space transfers its leaderships. They must not return to the node, even while it does
 		// not answer.
 		Short: short, Unheard: !known,
@@ -241,6 +243,8 @@ func (v *clusterView) node(node *statev1.Node, state plan.NodeState, answer *pee
 	}
 	return out
 }
+
+func shortOfSpace(s *typesv1.Space) bool { return s.GetLevel() > typesv1.SpaceLevel_SPACE_LEVEL_OK }
 
 // group describes a group to the planner, based on the answer of the group's leader.
 func (v *clusterView) group(g plan.Group) plan.Group {

@@ -245,7 +245,8 @@ func (n *Node) removalLoop(ctx context.Context) {
 		}
 		// The catalog may not show a removal here: the node may have been removed before it
 		// ever received the catalog.
-		if led && (slices.Contains(voters, self) || slices.Contains(nonvoters, self)) {
+		// The registration also gives the catalog the zone, once an upgrade lets it know zones.
+		if led && (slices.Contains(voters, self) || slices.Contains(nonvoters, self)) && !n.zoneUnlisted() {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, n.cfg.RouteBudget)
@@ -259,10 +260,10 @@ func (n *Node) removalLoop(ctx context.Context) {
 	}
 }
 
-// registration returns the command that records this node's present addresses in the catalog.
+// registration returns the command that records this node's present addresses and zone in the catalog.
 func (n *Node) registration() *statev1.Command {
 	return &statev1.Command{
-		Principal: "node/" + n.cfg.Self.GetId(), Kind: &statev1.Command_RegisterNode{RegisterNode: &statev1.RegisterNode{Node: n.cfg.Self}},
+		Principal: "node/" + n.cfg.Self.GetId(), Kind: &statev1.Command_RegisterNode{RegisterNode: &statev1.RegisterNode{Node: n.listing()}},
 	}
 }
 

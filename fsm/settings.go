@@ -40,6 +40,9 @@ func (c *Catalog) applySettings(g *statev1.ChangeSettings) Result {
 	if g.RequestWindowNanos != nil {
 		next.RequestWindow = time.Duration(g.GetRequestWindowNanos())
 	}
+	if g.AutoSplit != nil {
+		next.AutoSplit = g.GetAutoSplit()
+	}
 	if err := next.Check(); err != nil {
 		return Result{Err: err}
 	}
@@ -100,6 +103,6 @@ func (s *Shard) Retention() Settings {
 
 // Follows reports whether the shard has adopted the settings of the cluster.
 func (s *Shard) Follows(cluster Settings) bool {
-	cluster.SpecVersions = 0
+	cluster.SpecVersions, cluster.AutoSplit = 0, false
 	return s.Retention() == cluster
 }

@@ -10,16 +10,17 @@ import (
 	"github.com/spexio/spex/internal/signal"
 )
 
-// maxUnsent is how many repetitions of a message in a row stay unsent. The next one reaches a follower that was opened
-// again between two heartbeats, and so has forgotten the commit index.
-const maxUnsent = 7
+// maxHold is for how many heartbeats a repetition is held at most. Then it is sent after all, for a follower of an
+// earlier release that was opened again between two heartbeats, and so has forgotten the commit index.
+const maxHold = 32
 
 // quietTransport lowers what an idle group costs its leader and its followers. An idle process spends its time on waking
 // up, so the aim is that it wakes once for the messages of all groups. Raft's timeouts and the protocol stay as they are:
 //
 //   - Raft repeats the commit index every Timing.Commit, each time at a random moment and in a message of its own. If the
-//     follower has confirmed the same message before, the repetition is not sent. The follower's response to the next
-//     heartbeat stands for it. So Raft learns of a contact only when there was one, and the leader's lease is as long as ever.
+//     follower has confirmed the same message before, the repetition is held, and the follower's response to a later
+//     heartbeat stands for its own. So Raft learns of a contact only when there was one, and the leader's lease is as long as
+//     ever. A new entry must wait until the held message has been sent. So the hold is short at first, and doubles each time.
 //   - Raft pauses for a random time before each heartbeat. Then the transport makes the heartbeat wait for those of other
 //     groups. quietTransport has Raft skip its own pause, so that only this common wait is left.
 type quietTransport struct {
@@ -39,10 +40,10 @@ type follower struct {
 	// In this term, the follower has confirmed that its log ends at index, and has learned that all of it is committed.
 	// Both are 0 if that is not certain.
 	term, index uint64
-	// unsent counts the repetitions since the last message that was sent.
-	unsent int
-	// beats fires after each heartbeat, whatever its result.
-	beats signal.Broadcast
+	// hold is for how many heartbeats the last repetition was to be held, and left how many of them are still to come.
+	hold, left int
+	// released fires after these heartbeats, and when the index is no longer certain.
+	released signal.Broadcast
 }
 
 func newQuietTransport(t raft.Transport, s *stall, timing Timing) *quietTransport {
@@ -58,7 +59,7 @@ func (t *quietTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress
 	complete := req.LeaderCommitIndex >= req.PrevLogEntry
 	if heartbeat {
 		t.hurry()
-	} else if complete && t.awaitBeat(f, req) {
+	} else if complete && t.hold(f, req) {
 		*resp = raft.AppendEntriesResponse{RPCHeader: resp.RPCHeader, Term: req.Term, LastLog: req.PrevLogEntry, Success: true}
 		return nil
 	}
@@ -68,14 +69,23 @@ func (t *quietTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress
 	defer t.mu.Unlock()
 	switch {
 	case !heartbeat && accepted && complete:
-		f.term, f.index, f.unsent = req.Term, req.PrevLogEntry, 0
+		if !f.knows(req) {
+			f.term, f.index, f.hold = req.Term, req.PrevLogEntry, 0
+		}
 	case !heartbeat || !accepted || req.Term != f.term || resp.LastLog != f.index:
 		f.term, f.index = 0, 0
-	}
-	if heartbeat {
-		f.beats.Fire()
+		f.released.Fire()
+	default:
+		if f.left--; f.left == 0 {
+			f.released.Fire()
+		}
 	}
 	return err
+}
+
+// knows reports whether a request without entries would tell the follower nothing new.
+func (f *follower) knows(req *raft.AppendEntriesRequest) bool {
+	return f.term == req.Term && f.index == req.PrevLogEntry
 }
 
 func (t *quietTransport) follower(id raft.ServerID) *follower {
@@ -89,27 +99,48 @@ func (t *quietTransport) follower(id raft.ServerID) *follower {
 	return f
 }
 
-// awaitBeat waits for the next heartbeat if the request is a repetition, and reports whether the follower's response
-// confirms the request. A new entry ends the wait, since Raft sends it only after this request. The wait needs no
-// limit: Raft makes heartbeats, which may fail, for as long as one of its other calls to the follower has not returned.
-func (t *quietTransport) awaitBeat(f *follower, req *raft.AppendEntriesRequest) bool {
-	known := func() bool { return f.term == req.Term && f.index == req.PrevLogEntry }
-	t.mu.Lock()
-	beat, repeats := f.beats.Changed(), known() && f.unsent < maxUnsent
-	t.mu.Unlock()
+// hold waits for some heartbeats if the request is a repetition, and reports whether the response to the last one
+// stands for it. A new entry ends the wait, and so does a heartbeat that fails. The wait needs no other limit: Raft
+// makes heartbeats for as long as one of its other calls to the follower has not returned.
+func (t *quietTransport) hold(f *follower, req *raft.AppendEntriesRequest) bool {
 	appended := t.stall.appended.Changed()
-	if !repeats || t.stall.newest.Load() > req.PrevLogEntry {
-		return false
-	}
-	select {
-	case <-beat:
-	case <-appended:
-		return false
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	f.unsent++
-	return known()
+	if !f.knows(req) || t.stall.newest.Load() > req.PrevLogEntry {
+		return false
+	}
+	f.hold = min(max(2*f.hold, 1), maxHold)
+	f.left = f.hold
+	released := f.released.Changed()
+	t.mu.Unlock()
+	select {
+	case <-released:
+	case <-appended:
+	}
+	t.mu.Lock()
+	return f.knows(req) && f.left <= 0 && f.hold < maxHold
+}
+
+// SetHeartbeatHandler makes the first response after the group was opened name no log. The leader then repeats the commit
+// index, which this replica has forgotten. Raft does not read that field in the response to a heartbeat.
+func (t *quietTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	var responded atomic.Bool
+	t.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if responded.Swap(true) {
+			handle(rpc)
+			return
+		}
+		responses := make(chan raft.RPCResponse, 1)
+		handle(raft.RPC{Command: rpc.Command, RespChan: responses})
+		select {
+		case r := <-responses:
+			if resp, ok := r.Response.(*raft.AppendEntriesResponse); ok {
+				resp.LastLog = 0
+			}
+			rpc.Respond(r.Response, r.Error)
+		default: // Raft has ended.
+		}
+	})
 }
 
 // hurry has Raft make the next heartbeats without a pause. It does so at most once for each pause, in case the transport

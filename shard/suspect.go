@@ -225,7 +225,6 @@ type suspicion struct {
 // is the one that should campaign. It returns the time until the next check.
 func (g *Group) checkLeader(s *suspicion) time.Duration {
 	step := g.cfg.Timing.Refused
-	voters, _ := g.members()
 	silence, term := g.silence(), g.raft.CurrentTerm()
 	if term != s.term {
 		*s = suspicion{term: term, campaigned: s.campaigned, repeated: s.repeated}
@@ -242,6 +241,10 @@ func (g *Group) checkLeader(s *suspicion) time.Duration {
 	// once another candidate has them.
 	split := g.ballots.split(term)
 	voting := g.raft.State() == raft.Candidate && s.leader == "" && !split
+	var voters []string
+	if silence >= step {
+		voters, _ = g.members()
+	}
 	if silence < step || voting || !slices.Contains(voters, g.cfg.NodeID) || g.mustNotVote() {
 		// Wait until this node has not heard from a leader for Timing.Refused, but at
 		// least a tenth of that time.

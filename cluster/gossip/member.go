@@ -47,12 +47,14 @@ type Member struct {
 	// Version is the node's release, FeatureLevel the newest feature level that the node can apply.
 	Version      string
 	FeatureLevel uint32
+	// Zone is the node's zone, "" if it has none.
+	Zone string
 	// GossipAddress and Status are not sent by the node: the node that receives the data adds them.
 	GossipAddress string
 	Status        MemberStatus
 }
 
-// Node returns the member in the form that the catalog stores.
+// Node returns the member in the form that the catalog stores. It leaves out the zone, which a cluster may not know yet.
 func (m Member) Node() *statev1.Node {
 	return &statev1.Node{
 		Id:            m.ID,

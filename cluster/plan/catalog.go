@@ -7,23 +7,23 @@ import (
 
 // catalogVoters returns how many voters the catalog should have. Four voters survive no more
 // failures than three, so the result is never four. But if there are only two nodes, both vote, so
-// that every write is on two disks.
+// that every write is on two disks. Three voters are also better than five if only they survive the loss of a zone.
 func (p *planner) catalogVoters() int {
-	n := 0
-	for _, node := range p.nodes {
+	var ids []string
+	for id, node := range p.nodes {
 		if (node.State == Active || node.State == Draining) && !p.superseded(node) {
-			n++
+			ids = append(ids, id)
 		}
 	}
-	n = min(n, maxCatalogVoters)
-	if n == 4 {
+	n, zones := min(len(ids), maxCatalogVoters), p.zoning(ids)
+	if n == 4 || !zones.suffices(n) && zones.suffices(3) {
 		n = 3
 	}
 	return n
 }
 
-// catalogTarget returns the nodes that should have a vote in the catalog, sorted by id. It prefers
-// the leader, then voters that may keep their vote, then the nodes that are most up to date.
+// catalogTarget returns the nodes that should have a vote in the catalog, sorted by id. It spreads them
+// over the zones, and otherwise prefers the leader, then voters that may keep their vote, then the nodes that are most up to date.
 func (p *planner) catalogTarget() []string {
 	g := p.catalog
 	var pool []string
@@ -56,9 +56,15 @@ func (p *planner) catalogTarget() []string {
 		return 4
 	}
 	slices.SortStableFunc(pool, func(a, b string) int { return cmp.Compare(value(a), value(b)) })
-	pool = pool[:min(len(pool), p.catalogVoters())]
-	slices.Sort(pool)
-	return pool
+	// Each node is as bad as the crowding that it adds to the better nodes of its zone.
+	voters, zones := min(len(pool), p.catalogVoters()), p.zoning(pool)
+	crowded, inZone := map[string]int64{}, make([]int, len(zones.size))
+	for v, id := range pool {
+		inZone[zones.of[v]]++
+		crowded[id] = crowding(inZone[zones.of[v]], voters)
+	}
+	slices.SortStableFunc(pool, func(a, b string) int { return cmp.Compare(crowded[a], crowded[b]) })
+	return slices.Sorted(slices.Values(pool[:voters]))
 }
 
 // catalogStep decides the next step of the catalog.

@@ -15,7 +15,10 @@
 // decommissioned, or silent for longer than Settings.DeadAfter, loses everything. Silence for a
 // shorter time removes no node, unless another node runs under its name.
 //
-// Repair comes before balance: while a voter of a shard cannot be reached, no voter that can be
+// Zones come before balance: a group is placed so that it keeps its majority without any one zone. Where the nodes do not
+// allow that, it is spread over the zones as far as they do, and ZoneRisks says why.
+//
+// Repair comes before both: while a voter of a shard cannot be reached, no voter that can be
 // reached is removed from that shard. A new replica takes the place of the unreachable one, or waits.
 //
 // How a replica moves: the placement table names the new node, which opens an empty replica. Raft

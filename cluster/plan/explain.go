@@ -104,6 +104,9 @@ func (n *Node) disk() string {
 // reason returns why a replica moves away from a node.
 func (p *planner) reason(from string) string {
 	if p.isEligible[from] && p.alive(from) {
+		if p.zone(from) != "" {
+			return "the replicas are spread over the zones, and then evenly over the nodes"
+		}
 		return "the shards are spread evenly over the nodes"
 	}
 	return p.label(from) + " " + p.condition(from)

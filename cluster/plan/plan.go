@@ -42,7 +42,9 @@ func (s NodeState) String() string {
 type Node struct {
 	// ID is the name in configurations and placements; Name is for people.
 	ID, Name string
-	State    NodeState
+	// Zone names the nodes that may fail together, and is "" if it is not known.
+	Zone  string
+	State NodeState
 	// Alive reports whether the node has answered recently. SilentFor is how long it has not
 	// answered, and 0 while it is alive. A node with a Reachable replica is alive.
 	Alive     bool

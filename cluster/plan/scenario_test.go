@@ -22,7 +22,7 @@ var rewrite = flag.Bool("rewrite", false, "write the actual outputs into testdat
 // the expected output, up to an empty line. The cluster keeps its state from block to block.
 //
 //	set replicas=3 dead-after=10m stabilise=10s max=2 paused=false
-//	node n4 [draining|decommissioning|removed] [short] [unheard] [away] [full] [crowded] [starting] [silent=30s] [name=n3]     its replicas cannot be reached while it is silent
+//	node n4 [draining|decommissioning|removed] [short] [unheard] [away] [full] [crowded] [starting] [silent=30s] [name=n3] [zone=a]     its replicas cannot be reached while it is silent
 //	gone n4                     the catalog does not know it
 //	group 1: n1* n2! n3~ n4?    a configuration: * leads, ! cannot be reached, ~ is behind, ? has no vote, (5s) caught up for
 //	  placed n1 n2              the placement table, where it differs; also: busy, commit=40, away (no leader, nothing known)
@@ -30,6 +30,8 @@ var rewrite = flag.Bool("rewrite", false, "write the actual outputs into testdat
 //	next                        one plan
 //	steps                       all steps
 //	run                         plan and carry out until nothing is left, a line for each round
+//	risks                       the zones that the cluster cannot lose
+//	advise first=6              whether it needs more shards, and what keeps it from splitting by itself
 //	show                        where everything is
 func TestScenarios(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.txt")
@@ -123,6 +125,15 @@ func (c *stage) do(words []string, out *strings.Builder) error {
 		}
 	case "run":
 		c.run(out)
+	case "risks":
+		for _, r := range ZoneRisks(c.State) {
+			fmt.Fprintf(out, "%s (avoidable: %v)\n", r.Why, r.Avoidable)
+		}
+	case "advise":
+		first, err := strconv.Atoi(args["first"])
+		advice := AdviseShards(c.State, first)
+		fmt.Fprintf(out, "%d shards: %s; unrest: %s\n", advice.Shards, cmp.Or(advice.Why, "enough"), cmp.Or(Unrest(c.State), "none"))
+		return err
 	case "show":
 		c.show(out)
 	default:
@@ -163,7 +174,7 @@ func (c *stage) set(args map[string]string) (err error) {
 }
 
 func (c *stage) setNode(words []string, args map[string]string) (err error) {
-	n := Node{ID: words[0], Name: cmp.Or(args["name"], words[0]), Alive: true, Short: slices.Contains(words, "short"), Unheard: slices.Contains(words, "unheard"),
+	n := Node{ID: words[0], Name: cmp.Or(args["name"], words[0]), Zone: args["zone"], Alive: true, Short: slices.Contains(words, "short"), Unheard: slices.Contains(words, "unheard"),
 		Away: slices.Contains(words, "away"), Full: slices.Contains(words, "full"), Crowded: slices.Contains(words, "crowded")}
 	if slices.Contains(words, "starting") {
 		n.NotReady = "shard 1 has no leader"

@@ -155,7 +155,7 @@ func (p *planner) cleanUp(g *Group, target []string) (step, bool) {
 
 // pending compares a group with its target. coming has the nodes of the target without a vote, the
 // most advanced first. going has the voters outside the target. The voters that cannot be reached
-// come first, and the leader comes last.
+// come first, then those with the most other voters in their zone. Among equals, the leader comes last.
 func (p *planner) pending(g *Group, target []string) (coming, going []string) {
 	for _, id := range target {
 		if r := g.replica(id); r == nil || !r.Voter {
@@ -181,11 +181,12 @@ func (p *planner) pending(g *Group, target []string) (coming, going []string) {
 	}
 	slices.Sort(going)
 	worth := func(id string) int {
+		room := 2 * (len(g.Replicas) - p.zoneMates(g, id))
 		switch {
 		case id == g.Leader:
-			return 2
+			return room + 1
 		case g.replica(id).Reachable:
-			return 1
+			return room
 		}
 		return 0
 	}
@@ -254,6 +255,7 @@ func (p *planner) cannotFollow(g *Group, id string, target, going []string, lead
 	if lead == "" {
 		lead = id
 	}
+	_, going = p.pending(&after, target)
 	st := p.dropVoter(&after, target, going, lead)
 	if st.wait != nil {
 		return st.wait.Why

@@ -3,10 +3,14 @@ package plan
 import "slices"
 
 // spread assigns groups to nodes: each call of assign gives a group one more node. It minimises the
-// sum of the squares of the loads and, among such assignments, the sum of the costs. It is a
+// crowding of zones, then the sum of the squares of the loads and, among such assignments, the sum of the costs. It is a
 // minimum cost flow, found by cheapest augmenting paths. The caller names nodes and groups by their
 // indexes.
 type spread struct {
+	// zones may be left out. Else voters is how many nodes each group will get.
+	zones  zoning
+	voters int
+
 	cost [][]int64 // by group and node
 	sets [][]int   // the nodes of each group so far
 	load []int     // the number of groups of each node so far
@@ -14,6 +18,8 @@ type spread struct {
 	// nodes v whose entries must be computed again before they are used.
 	push  []move
 	stale []bool
+	// scratch is for crowding.
+	scratch []int64
 }
 
 type move struct {
@@ -29,6 +35,20 @@ func newSpread(nodes int) *spread {
 func (sp *spread) add(cost []int64) {
 	sp.cost = append(sp.cost, cost)
 	sp.sets = append(sp.sets, nil)
+}
+
+// crowding returns, for each zone, what it costs if a group gets one more node there. It returns nil if zones make no
+// difference. The result is valid until the next call.
+func (sp *spread) crowding(group int) []int64 {
+	if !sp.zones.shared() {
+		return nil
+	}
+	sp.scratch = append(sp.scratch[:0], make([]int64, len(sp.zones.size))...)
+	for _, v := range sp.sets[group] {
+		zone := sp.zones.of[v]
+		sp.scratch[zone] = costCrowded * crowding(sp.zones.count(sp.sets[group], zone)+1, sp.voters)
+	}
+	return sp.scratch
 }
 
 // keepAll puts every group on the one node where it costs nothing, if every group has such a node
@@ -58,9 +78,13 @@ func (sp *spread) assign(group int) bool {
 	came := make([]int, n) // came[w] is the node before w on the path, -1 if w is the first
 	queued := make([]bool, n)
 	var queue []int
+	more := sp.crowding(group)
 	for v := range n {
 		dist[v], came[v] = impossible, -1
 		if c := sp.cost[group][v]; c < impossible && !slices.Contains(sp.sets[group], v) {
+			if more != nil {
+				c += more[sp.zones.of[v]]
+			}
 			dist[v], queued[v] = c, true
 			queue = append(queue, v)
 		}
@@ -126,10 +150,25 @@ func (sp *spread) refresh(v int) {
 		if !slices.Contains(set, v) {
 			continue
 		}
-		for w := range row {
-			c := sp.cost[gi][w]
-			if c < impossible && c-sp.cost[gi][v] < row[w].cost && !slices.Contains(set, w) {
-				row[w] = move{cost: c - sp.cost[gi][v], group: gi}
+		more := sp.crowding(gi)
+		if more != nil {
+			// A move out of the zone gains what the group's last node there has cost. A move within it changes nothing.
+			home := sp.zones.of[v]
+			gain := costCrowded * crowding(sp.zones.count(set, home), sp.voters)
+			for zone := range more {
+				more[zone] -= gain
+			}
+			more[home] = 0
+		}
+		for w, c := range sp.cost[gi] {
+			if c >= impossible {
+				continue
+			}
+			if c -= sp.cost[gi][v]; more != nil {
+				c += more[sp.zones.of[w]]
+			}
+			if c < row[w].cost && !slices.Contains(set, w) {
+				row[w] = move{cost: c, group: gi}
 			}
 		}
 	}

@@ -11,15 +11,17 @@ import (
 // together, and one new replica outweighs the costs of keeping all others: there are at most 1,024
 // shards of 5 replicas.
 const (
-	costUneven = int64(1) << 36  // for each replica that a node gets, times the node's load
-	costAdd    = int64(1) << 18  // a new replica
-	costSilent = 8               // to keep a replica that cannot be reached
-	costPlaced = 3               // to keep a replica that is not in the configuration yet
-	costLearn  = 2               // to keep a replica without a vote
-	costVoter  = 1               // to keep a voter; a leader costs nothing
-	costSound  = -int64(1) << 48 // to keep a sound replica of a shard that needs repair; it outweighs any load
-	costGiveUp = int64(1) << 50  // to keep a replica that giveUp wants to move
-	impossible = int64(1) << 60
+	costUneven  = int64(1) << 36  // for each replica that a node gets, times the node's load
+	costAdd     = int64(1) << 18  // a new replica
+	costSilent  = 8               // to keep a replica that cannot be reached
+	costPlaced  = 3               // to keep a replica that is not in the configuration yet
+	costLearn   = 2               // to keep a replica without a vote
+	costVoter   = 1               // to keep a voter; a leader costs nothing
+	costCrowded = int64(1) << 47  // for each unit of crowding in a zone; it outweighs any load
+	costSound   = -int64(1) << 51 // to keep a sound replica of a shard that needs repair; it outweighs any crowding
+	costGiveUp  = int64(1) << 52  // to keep a replica that giveUp wants to move
+	impossible  = int64(1) << 60
+	maxCrowding = 8
 )
 
 // copyPatience is how long a replica without a vote waits for its node. Such a replica is not complete,
@@ -57,8 +59,8 @@ func (p *planner) sound(g *Group, id string) bool {
 
 // targets returns for every shard the nodes that should hold it, sorted.
 //
-// Among all the ways to put every shard on the required number of nodes, targets chooses the most
-// even, and among those one that needs the fewest new replicas. So the plan converges although it
+// Among all the ways to put every shard on the required number of nodes, targets chooses those that spread each shard
+// best over the zones, among those the most even, and among those one that needs the fewest new replicas. So the plan converges although it
 // is computed again after each step. A shard in the middle of a move has one holder too many, and
 // the replica that was already added need not be added again. The number of replicas still to be
 // added falls with each addition, whatever targets chooses in the next round.
@@ -74,6 +76,7 @@ func (p *planner) targets() map[uint32][]string {
 	}
 	proposal := p.proposal()
 	sp := newSpread(len(p.eligible))
+	sp.zones, sp.voters = p.zoning(p.eligible), p.wanted()
 	for _, g := range p.shards {
 		cost := make([]int64, len(p.eligible))
 		repair := p.needsRepair(g)
@@ -108,31 +111,26 @@ func (p *planner) targets() map[uint32][]string {
 func (p *planner) wanted() int { return min(p.asked, len(p.eligible)) }
 
 // settled returns the present holders, without a search, if every shard may stay where it is and
-// the load is even. This is nearly always so.
+// the load is as even as the zones allow. This is nearly always so.
 func (p *planner) settled() (map[uint32][]string, bool) {
 	sets := make(map[uint32][]string, len(p.shards))
-	load := make(map[string]int, len(p.eligible))
-	for _, g := range p.shards {
+	indexes, load := make([][]int, len(p.shards)), make([]int, len(p.eligible))
+	for gi, g := range p.shards {
 		held := p.holders(g)
 		for _, id := range held {
-			if !p.isEligible[id] || p.giveUp(g, id) {
+			v, eligible := slices.BinarySearch(p.eligible, id)
+			if !eligible || p.giveUp(g, id) {
 				return nil, false
 			}
-			load[id]++
+			indexes[gi] = append(indexes[gi], v)
+			load[v]++
 		}
 		if len(held) != p.wanted() {
 			return nil, false
 		}
 		sets[g.ID] = held
 	}
-	if len(p.eligible) == 0 {
-		return sets, true
-	}
-	lo, hi := load[p.eligible[0]], load[p.eligible[0]]
-	for _, id := range p.eligible {
-		lo, hi = min(lo, load[id]), max(hi, load[id])
-	}
-	return sets, hi-lo <= 1
+	return sets, p.zoning(p.eligible).even(indexes, load)
 }
 
 // holders returns the nodes that hold a replica of a group or should open one,

@@ -37,7 +37,7 @@ const (
 	MinSpecVersions, MaxSpecVersions = 1, MaxSpecificationVersions
 )
 
-// Settings are what an operator may change while the cluster runs: how much of the past is kept. The zero value
+// Settings are what an operator may change while the cluster runs, mostly how much of the past is kept. The zero value
 // of a field stands for its default.
 type Settings struct {
 	// ReportRetention is how many reports of each class a shard keeps for watches.
@@ -51,6 +51,8 @@ type Settings struct {
 	// SpecVersions is how many versions of a specification are kept, the newest included. An older version
 	// stays as long as a shard has an instance or a tombstone of it.
 	SpecVersions uint64
+	// AutoSplit lets the cluster split shards by itself when it has too few for its nodes.
+	AutoSplit bool
 }
 
 // WithDefaults returns the settings with the defaults in place of zeros.
@@ -97,6 +99,7 @@ func (s Settings) Check() *refusal.Error {
 func (s Settings) Proto() *statev1.Settings {
 	return &statev1.Settings{
 		ReportRetention: s.ReportRetention, RequestWindowNanos: int64(s.RequestWindow), Tombstones: s.Tombstones, SpecVersions: s.SpecVersions,
+		AutoSplit: s.AutoSplit,
 	}
 }
 
@@ -104,7 +107,7 @@ func (s Settings) Proto() *statev1.Settings {
 func Of(s *statev1.Settings) Settings {
 	return Settings{
 		ReportRetention: s.GetReportRetention(), RequestWindow: time.Duration(s.GetRequestWindowNanos()),
-		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(),
+		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(), AutoSplit: s.GetAutoSplit(),
 	}
 }
 

@@ -103,6 +103,16 @@ func TestAddressesAndNames(t *testing.T) {
 	}
 }
 
+func TestServersGetTheZoneOfTheirPod(t *testing.T) {
+	from := variable(allPods(render(t))[0], "SPEX_ZONE").ValueFrom
+	if from == nil || from.FieldRef.FieldPath != "metadata.labels['topology.kubernetes.io/zone']" {
+		t.Errorf("the zone comes from %v", from)
+	}
+	if from := variable(allPods(render(t, "--set", "zoneLabel="))[0], "SPEX_ZONE").ValueFrom; from != nil {
+		t.Errorf("without a label, the zone comes from %v", from)
+	}
+}
+
 func TestBackupAndRestoreValues(t *testing.T) {
 	docs := render(t, "--values", extras)
 	job := docs["CronJob"][0].(*batchv1.CronJob).Spec.JobTemplate.Spec

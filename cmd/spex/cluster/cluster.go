@@ -31,6 +31,8 @@ func newClusterStatusCommand(a *cli.App) *cobra.Command {
 		Short: "Show nodes, shards, leaders, terms, applied indexes and lag",
 		Long: `Show the nodes of the cluster and its Raft groups: the catalog and the shards with
 their leader, term, applied index, and how many entries each replica lags behind.
+It also says when the cluster needs more shards for its nodes, and which zones it cannot
+lose. Neither counts against its health.
 
 --state-hash makes every replica compute a hash of its state, which costs a walk
 over all of it. Replicas with the same index must have the same hash.
@@ -110,6 +112,8 @@ func drawStatus(w io.Writer, p cli.Painter, s StatusJSON, hash bool) {
 	}
 	drawActivities(w, s.Shards)
 	drawNotifications(w, p, s)
+	drawZones(w, p, s)
+	drawShardAdvice(w, p, s.ShardAdvice)
 	if s.Healthy {
 		cli.Printf(w, "%s: %s, %s, each with a leader.\n", p.Paint(cli.Good, "Healthy"),
 			cli.Plural(len(s.Nodes), "node"), cli.Plural(len(s.Shards), "shard"))
@@ -122,7 +126,11 @@ func drawStatus(w io.Writer, p cli.Painter, s StatusJSON, hash bool) {
 }
 
 func drawNodes(w io.Writer, p cli.Painter, nodes []nodeJSON) {
-	t := cli.NewTable("NODE", "CLIENTS", "PEERS", "STATE", "REPLICAS", "LEADS", "CATALOG", "VERSION")
+	columns := []string{"NODE", "CLIENTS", "PEERS", "STATE", "REPLICAS", "LEADS", "CATALOG", "VERSION"}
+	if hasZones(nodes) {
+		columns = append(columns, "ZONE")
+	}
+	t := cli.NewTable(columns...)
 	for _, n := range nodes {
 		state := cli.Cell{Text: n.Gossip, Style: cli.Good}
 		switch {
@@ -141,7 +149,8 @@ func drawNodes(w io.Writer, p cli.Painter, nodes []nodeJSON) {
 		if n.CatalogVoter {
 			catalog = "voter"
 		}
-		t.Row(nodeLabel(n.ID, n.Name), n.ClientAddress, n.PeerAddress, state, n.Replicas, n.Leaders, catalog, n.Version)
+		row := []any{nodeLabel(n.ID, n.Name), n.ClientAddress, n.PeerAddress, state, n.Replicas, n.Leaders, catalog, n.Version, n.Zone}
+		t.Row(row[:len(columns)]...)
 	}
 	t.Write(w, p)
 }

@@ -24,12 +24,16 @@ type StatusJSON struct {
 	Shards        []shardJSON `json:"shards"`           // sorted by id, from 1
 
 	AwaitingRestore bool `json:"awaiting_restore,omitempty"` // programs are refused until `spex restore` has finished
+
+	ZoneRisks   []zoneRiskJSON   `json:"zone_risks,omitempty"`   // the zones whose loss would stop a group; they do not count against `healthy`
+	ShardAdvice *shardAdviceJSON `json:"shard_advice,omitempty"` // if the cluster has too few shards for its nodes
 }
 
 // nodeJSON is one node of the cluster.
 type nodeJSON struct {
 	ID            string      `json:"id"`                      // the id of the node
 	Name          string      `json:"name"`                    // its name
+	Zone          string      `json:"zone,omitempty"`          // the value of `--zone`
 	ClientAddress string      `json:"client_address"`          // where clients reach it
 	PeerAddress   string      `json:"peer_address"`            // where nodes reach it
 	State         string      `json:"state"`                   // `active`, `draining`, `decommissioning` or `removed`
@@ -87,6 +91,7 @@ func statusToJSON(s *spexv1.GetStatusResponse) StatusJSON {
 		Shards:        cli.MapSlice(s.GetShards(), shardToJSON),
 	}
 	out.AwaitingRestore = s.GetAwaitingRestore()
+	out.ZoneRisks, out.ShardAdvice = cli.MapSlice(s.GetZoneRisks(), zoneRiskToJSON), shardAdviceToJSON(s.GetShardAdvice())
 	out.Problems = append([]string{}, statusProblems(out)...)
 	out.Healthy = len(out.Problems) == 0
 	return out
@@ -96,6 +101,7 @@ func nodeToJSON(n *spexv1.NodeStatus) nodeJSON {
 	return nodeJSON{
 		ID:            n.GetId(),
 		Name:          n.GetName(),
+		Zone:          n.GetZone(),
 		ClientAddress: n.GetClientAddress(),
 		PeerAddress:   n.GetPeerAddress(),
 		State:         stateName(n.GetState()),

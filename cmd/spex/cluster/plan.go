@@ -115,6 +115,7 @@ func drawPlan(w io.Writer, p cli.Painter, plan *spexv1.GetPlanResponse) {
 	default:
 		cli.Printf(w, "\n%s to move.\n", p.Paint(cli.Good, "Nothing"))
 	}
+	drawShardAdvice(w, p, shardAdviceToJSON(plan.GetShardAdvice()))
 }
 
 func drawChanges(w io.Writer, p cli.Painter, title string, changes []*spexv1.PlanChange) {
@@ -151,6 +152,8 @@ type PlanJSON struct {
 	Next      []planChangeJSON `json:"next"`     // the next changes, according to the present state
 	Steps     []planChangeJSON `json:"steps"`    // all changes that are left, if each succeeds and nothing else happens
 	Waiting   []planWaitJSON   `json:"waiting"`  // changes that cannot happen yet
+
+	ShardAdvice *shardAdviceJSON `json:"shard_advice,omitempty"` // if the cluster has too few shards for its nodes
 }
 
 type planChangeJSON struct {
@@ -204,6 +207,7 @@ func planToJSON(p *spexv1.GetPlanResponse) PlanJSON {
 	return PlanJSON{
 		Paused: p.GetPaused(), DeadAfter: p.GetDeadAfter().AsDuration().String(), Replicas: p.GetReplicas(),
 		Running: cli.MapSlice(p.GetRunning(), planChangeToJSON), Next: cli.MapSlice(p.GetNext(), planChangeToJSON), Steps: cli.MapSlice(p.GetSteps(), planChangeToJSON),
+		ShardAdvice: shardAdviceToJSON(p.GetShardAdvice()),
 		Waiting: cli.MapSlice(p.GetWaiting(), func(w *spexv1.PlanWait) planWaitJSON {
 			return planWaitJSON{Shard: w.GetShard(), NodeID: w.GetNode(), NodeName: w.GetNodeName(), Why: w.GetWhy()}
 		}),

@@ -36,6 +36,18 @@ var clusterSettings = []setting{
 	{"spec_versions", "versions of a specification that are kept, the newest included",
 		func(c *client.SettingsChange, v string) error { return parseCount(&c.SpecVersions, v) },
 		func(s *spexv1.ClusterSettings) string { return fmt.Sprint(s.GetSpecVersions()) }},
+	{"auto_split", "whether shards split by themselves as nodes join",
+		func(c *client.SettingsChange, v string) error { return parseSwitch(&c.AutoSplit, v) },
+		func(s *spexv1.ClusterSettings) string { return fmt.Sprint(s.GetAutoSplit()) }},
+}
+
+func parseSwitch(to **bool, v string) error {
+	on := v == "true"
+	if !on && v != "false" && v != "" {
+		return fmt.Errorf("%q is neither true nor false", v)
+	}
+	*to = &on
+	return nil
 }
 
 func parseCount(to **uint64, v string) error {
@@ -66,7 +78,7 @@ func newClusterSettingsCommand(a *cli.App) *cobra.Command {
 	var set, reset []string
 	cmd := &cobra.Command{
 		Use:   "settings",
-		Short: "Show and change how much of the past the cluster keeps",
+		Short: "Show and change how much of the past the cluster keeps, and whether shards split by themselves",
 		Long: `Show the settings of the running cluster, and change them with --set and --reset.
 They are kept in the catalog; the shards follow a change within about a second.
 
@@ -74,7 +86,10 @@ With a shorter request_window, or fewer tombstones, the cluster forgets deletion
 request ids earlier. A retry that comes after that is refused with OUTCOME_UNKNOWN, and
 never applied twice. A longer window does not bring back what is forgotten. A version of a
 specification beyond spec_versions stays as long as an instance, or the tombstone of one,
-uses it.`,
+uses it.
+
+With auto_split, the cluster runs the 'spex cluster shards' that its status advises, once
+all its nodes have been well for ten minutes. Shards never merge again.`,
 		Example: `  spex cluster settings
   spex cluster settings --set request_window=6h --set spec_versions=5
   spex cluster settings --reset request_window`,
@@ -168,11 +183,12 @@ type settingsValuesJSON struct {
 	RequestWindow   string `json:"request_window"`   // the duration for which request ids are remembered
 	Tombstones      uint64 `json:"tombstones"`       // tombstones that a shard keeps
 	SpecVersions    uint64 `json:"spec_versions"`    // versions of a specification that are kept
+	AutoSplit       bool   `json:"auto_split"`       // whether shards split by themselves as nodes join
 }
 
 func settingsToJSON(s *spexv1.ClusterSettings) settingsValuesJSON {
 	return settingsValuesJSON{
 		ReportRetention: s.GetReportRetention(), RequestWindow: s.GetRequestWindow().AsDuration().String(),
-		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(),
+		Tombstones: s.GetTombstones(), SpecVersions: s.GetSpecVersions(), AutoSplit: s.GetAutoSplit(),
 	}
 }

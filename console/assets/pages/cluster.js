@@ -57,7 +57,7 @@ export function health(status) {
   if (leaderless.length) return { kind: 'violates', title: `${count(leaderless.length, 'shard')} without a leader`, line, what: 'Steps of these shards wait. Start the servers that do not answer.' };
   if (lost.length) return { kind: 'violates', title: `${names(lost)} ${lost.length > 1 ? 'do' : 'does'} not answer`, line, what: 'Start the server again with the same data directory. If it is lost for good, remove it:', run: `spex cluster remove ${lost[0].id}` };
   if (full.length) return { kind: 'violates', title: `The disk of ${names(full)} is nearly full`, line, what: 'Free some space, or move its replicas away:', run: `spex cluster decommission ${label(status, full[0])}` };
-  if (heavy.length) return { kind: 'violates', title: `${names(heavy)} ${heavy.length > 1 ? 'are' : 'is'} nearly out of memory`, line, what: 'Delete instances, add a node, or give the nodes more memory.' };
+  if (heavy.length) return { kind: 'violates', title: `${names(heavy)} ${heavy.length > 1 ? 'are' : 'is'} nearly out of memory`, line, what: 'Delete instances, give the nodes more memory, or add nodes, and more shards if this page then asks for them.' };
   if (halted.length) return { kind: 'violates', title: `${count(halted.length, 'replica')} has stopped`, line, what: 'The log of its node says why.' };
   if (alarms.length) return { kind: 'violates', title: alarms[0], line };
   return { kind: '', title: 'Healthy', line };
@@ -77,16 +77,28 @@ const moveText = m => ({
   TRANSFER: `${m.from_name} hands the lead to ${m.node_name}`, REMOVE: `${m.node_name} loses its vote`, UNPLACE: `${m.node_name} deletes its copy`,
 })[m.kind.split('_').at(-1)] || m.kind.toLowerCase();
 
+const sentence = text => name(`${text[0].toUpperCase()}${text.slice(1)}.`);
+
+const shardAdvice = advice => advice ? h('section', null, h('h2', null, 'Too few shards'), h('p', null, sentence(advice.why)),
+  h('div.aside', null, h('b', null, 'What to do'), h('span', null, advice.automatic ? 'The cluster will split them by itself. To do it now:' : 'Split them while the cluster runs:'), h('code', null, advice.command))) : null;
+
+const zones = status => h('section', null, h('h2', null, 'Zones'),
+  status.zone_risks.length ? h('ul', null, status.zone_risks.map(r => h('li', null, sentence(r.why))))
+    : h('p.quiet', null, 'No zone has so many replicas of a shard, or of the catalog, that the others have no majority.'));
+
 export function view({ status, plan }) {
+  const zoned = status.nodes.some(n => n.zone);
   const well = health(status);
   const groups = [status.catalog, ...status.shards].filter(Boolean);
   const moving = plan ? [...plan.running.map(m => ['now', m]), ...plan.next.map(m => ['next', m])] : [];
   return h('div', null, headline(well.kind, well.title, [well.line, '.'], well.what ? h('div.aside', null, h('b', null, 'What to do'), h('span', null, well.what), well.run ? h('code', null, well.run) : null) : null),
-    h('section', null, h('h2', null, 'Nodes'), table([['Node'], ['State'], ['For programs', 'wide'], ['Replicas', 'number'], ['Leads', 'number'], ['Clock', 'number.wide'], ['Disk', 'wide'], ['Version', 'wide']], status.nodes.map(n => ({
+    shardAdvice(status.shard_advice),
+    h('section', null, h('h2', null, 'Nodes'), table([['Node'], ...zoned ? [['Zone']] : [], ['State'], ['For programs', 'wide'], ['Replicas', 'number'], ['Leads', 'number'], ['Clock', 'number.wide'], ['Disk', 'wide'], ['Version', 'wide']], status.nodes.map(n => ({
       key: n.id, class: n.reachable ? '' : 'odd',
-      cells: [h('b', null, name(label(status, n))), n.reachable ? (n.state || '').replace('NODE_STATE_', '').toLowerCase() || 'active' : h('span.violates', null, '✕ does not answer'), h('code', null, n.client_address), n.replicas, n.leaders,
+      cells: [h('b', null, name(label(status, n))), ...zoned ? [name(n.zone)] : [], n.reachable ? (n.state || '').replace('NODE_STATE_', '').toLowerCase() || 'active' : h('span.violates', null, '✕ does not answer'), h('code', null, n.client_address), n.replicas, n.leaders,
         n.reachable && n.clock_offset ? `${Math.round(parseFloat(n.clock_offset) * 1000)} ms` : '', Number(n.space?.total_bytes) ? `${bytes(n.space.free_bytes)} of ${bytes(n.space.total_bytes)} free` : '', name(n.version)],
     })))),
+    zoned ? zones(status) : null,
     h('section', null, h('h2', null, 'What moves', plan?.paused ? h('small', null, 'paused') : null),
       moving.length ? table([['When'], ['Shard'], ['What'], ['Why', 'wide']], moving.slice(0, 30).map(([when, m], i) => ({ key: i, cells: [when, m.shard || 'catalog', moveText(m), name(m.why || '')] }))) : null,
       plan?.waiting.length ? h('ul', null, plan.waiting.slice(0, 10).map(w => h('li', null, name(w.why)))) : null,

@@ -71,10 +71,12 @@ service:
   type: ClusterIP
   annotations: {}
 
-# Spread the servers over machines (soft or hard) and over zones. Replicas are placed without regard to zones:
-# see docs/kubernetes.md.
+# Spread the servers over machines (soft or hard) and over zones.
 antiAffinity: soft
 zoneSpread: true
+# The label of a pod that has its zone, for 'spex server --zone'. Kubernetes 1.35 and later copy this one from the
+# machine. A pod without the label has no zone. Empty: no server has one. See docs/kubernetes.md.
+zoneLabel: topology.kubernetes.io/zone
 
 podDisruptionBudget: true
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -73,6 +74,9 @@ func expand(text string, values map[string]string) string {
 func (p *pod) valueFrom(ctx context.Context, from *corev1.EnvVarSource) (string, error) {
 	switch {
 	case from.FieldRef != nil:
+		if label, ok := strings.CutPrefix(from.FieldRef.FieldPath, "metadata.labels['"); ok {
+			return p.Labels[strings.TrimSuffix(label, "']")], nil
+		}
 		value, ok := map[string]string{
 			"metadata.name": p.Name, "metadata.namespace": p.Namespace, "metadata.uid": string(p.UID), "status.podIP": p.address, "spec.nodeName": nodeName,
 		}[from.FieldRef.FieldPath]

@@ -85,6 +85,9 @@ spec:
           env:
             - {name: SPEX_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: SPEX_POD, valueFrom: {fieldRef: {fieldPath: metadata.uid}}}
+            {{- with .Values.zoneLabel }}
+            - {name: SPEX_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}}}
+            {{- end }}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: SPEX_EXPECT, valueFrom: {configMapKeyRef: {name: {{ include "spex.fullname" . }}, key: expect}}}
             - {name: SPEX_DATA_DIR, value: /data/spex}

@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/cluster/plan"
+	"github.com/spexio/spex/fsm"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// listing returns this node as the catalog should list it. It has no zone until the cluster knows zones: an entry with
+// one would halt the catalog on a node of an earlier release.
+func (n *Node) listing() *statev1.Node {
+	node := proto.CloneOf(n.cfg.Self)
+	if n.catalog.machine.Cluster().FeatureLevel >= fsm.LevelZones {
+		node.Zone = n.cfg.Zone
+	}
+	return node
+}
+
+// zoneUnlisted reports whether the catalog should have another zone for this node.
+func (n *Node) zoneUnlisted() bool {
+	listed, known := n.catalog.machine.Node(n.cfg.Self.GetId())
+	return known && listed.GetZone() != n.listing().GetZone()
+}
+
+// assess adds to a status what the planner finds in it: the zones that the cluster cannot lose, and whether it needs
+// more shards.
+func (n *Node) assess(status *spexv1.GetStatusResponse) {
+	state := plan.State{Settings: plan.Settings{Replicas: int(status.GetReplicasAsked()), Paused: status.GetPlacementPaused()}}
+	for _, node := range status.GetNodes() {
+		state.Nodes = append(state.Nodes, plan.Node{
+			ID: node.GetId(), Name: node.GetName(), Zone: node.GetZone(), State: planState(n.catalog.machine.NodeState(node.GetId())),
+			Alive: node.GetReachable(), Short: shortOfSpace(node.GetSpace()),
+		})
+	}
+	for _, shard := range append([]*spexv1.ShardStatus{status.GetCatalog()}, status.GetShards()...) {
+		g := plan.Group{ID: shard.GetId()}
+		for _, r := range shard.GetReplicas() {
+			g.Replicas = append(g.Replicas, plan.Replica{Node: r.GetNodeId(), Voter: r.GetVoter()})
+		}
+		state.Groups = append(state.Groups, g)
+	}
+	for _, r := range plan.ZoneRisks(state) {
+		status.ZoneRisks = append(status.ZoneRisks, &spexv1.ZoneRisk{Zone: r.Zone, Shards: r.Groups, Avoidable: r.Avoidable, Why: r.Why})
+	}
+	status.ShardAdvice = n.adviseShards(state)
+}
