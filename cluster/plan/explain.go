@@ -33,6 +33,9 @@ func groupNames(ids []uint32) string {
 	if ids[0] == 0 {
 		parts, ids = append(parts, groupName(0)), ids[1:]
 	}
+	if len(ids) == 0 {
+		return groupName(0)
+	}
 	const most = 8
 	numbers := make([]string, 0, most)
 	for _, id := range ids[:min(len(ids), most)] {

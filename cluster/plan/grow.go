@@ -30,14 +30,14 @@ func AdviseShards(s State, first int) ShardAdvice {
 	if nodes == 0 || shards == 0 || shards >= ring.MaxShards {
 		return ShardAdvice{}
 	}
-	why := count(shards, "shard") + " for " + count(nodes, "node") + ": "
+	why := "with " + count(shards, "shard") + " for " + count(nodes, "node") + ", "
 	switch replicas := shards * min(p.asked, nodes); {
 	case replicas < nodes:
-		why += count(nodes-shards, "") + " cannot lead one, and " + count(nodes-replicas, "") + " cannot even hold a replica"
+		why += count(nodes-shards, "node") + " can lead none, and " + count(nodes-replicas, "") + " can hold none"
 	case shards < nodes:
-		why += count(nodes-shards, "") + " cannot lead one"
+		why += count(nodes-shards, "node") + " can lead none"
 	case replicas < 2*nodes && replicas%nodes != 0:
-		why += count(replicas%nodes, "") + " must hold twice as much as the others"
+		why += count(replicas%nodes, "node") + " must hold twice as much as the others"
 	default:
 		return ShardAdvice{}
 	}
