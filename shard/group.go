@@ -121,7 +121,7 @@ func Open(cfg Config) (*Group, error) {
 	r := newFSMAdapter(cfg)
 	stall := r.stall
 	votes := &ballots{wake: signal.NewWake()}
-	var trans raft.Transport = ballotTransport{newQuietTransport(newStallTransport(cfg, stall), stall, cfg.Timing), cfg.Transport.(raft.WithPreVote), votes}
+	var trans raft.Transport = ballotTransport{quieten(newStallTransport(cfg, stall), stall, cfg.Timing), cfg.Transport.(raft.WithPreVote), votes}
 	if back != nil {
 		trans = returningTransport{trans, cfg.Transport.(raft.WithPreVote), back}
 	}

@@ -46,7 +46,11 @@ type follower struct {
 	released signal.Broadcast
 }
 
-func newQuietTransport(t raft.Transport, s *stall, timing Timing) *quietTransport {
+// quieten wraps a transport, unless the heartbeats alone are too rare to keep followers from suspecting their leader.
+func quieten(t raft.Transport, s *stall, timing Timing) raft.Transport {
+	if timing.Heartbeat/5 >= timing.Refused {
+		return t
+	}
 	return &quietTransport{Transport: t, stall: s, pause: timing.Heartbeat / 10, followers: map[raft.ServerID]*follower{}}
 }
 

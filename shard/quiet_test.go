@@ -35,7 +35,7 @@ type idleLeader struct {
 
 func newIdleLeader() idleLeader {
 	peer := &scriptedPeer{response: raft.AppendEntriesResponse{Term: 2, LastLog: 9, Success: true}}
-	l := idleLeader{newQuietTransport(peer, newStall(), LAN()), peer}
+	l := idleLeader{quieten(peer, newStall(), LAN()).(*quietTransport), peer}
 	l.tell(2, 9)
 	peer.sent = 0
 	return l
@@ -114,7 +114,7 @@ func TestNewsIsNotHeld(t *testing.T) {
 
 func TestAFollowerThatWasOpenedAsksForTheCommitIndex(t *testing.T) {
 	peer := &scriptedPeer{}
-	newQuietTransport(peer, newStall(), LAN()).SetHeartbeatHandler(func(rpc raft.RPC) {
+	quieten(peer, newStall(), LAN()).SetHeartbeatHandler(func(rpc raft.RPC) {
 		rpc.Respond(&raft.AppendEntriesResponse{LastLog: 9, Success: true}, nil)
 	})
 	for _, want := range []uint64{0, 9} {
