@@ -28,7 +28,7 @@ type quietTransport struct {
 	stall *stall
 	// pause is the shortest of Raft's pauses between two heartbeats.
 	pause time.Duration
-	// hurried is the time from stall.start to when Raft was last told to skip a pause.
+	// hurried is the time at which Raft was last told to skip a pause, as a multiple of pause.
 	hurried atomic.Int64
 
 	mu        sync.Mutex // guards followers and their fields
@@ -150,8 +150,8 @@ func (t *quietTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 // hurry has Raft make the next heartbeats without a pause. It does so at most once for each pause, in case the transport
 // makes no heartbeat wait. Raft hurries when its heartbeat timeout has become shorter. If its main loop is busy, it pauses as usual.
 func (t *quietTransport) hurry() {
-	now, last := int64(time.Since(t.stall.start)), t.hurried.Load()
-	if now-last < int64(t.pause) || !t.hurried.CompareAndSwap(last, now) {
+	// The moments at which heartbeats leave together are multiples of pause too, so each of them may hurry.
+	if now := time.Now().UnixNano() / int64(t.pause); t.hurried.Swap(now) == now {
 		return
 	}
 	for _, by := range []time.Duration{time.Nanosecond, -time.Nanosecond} {

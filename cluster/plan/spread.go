@@ -13,6 +13,7 @@ type spread struct {
 
 	cost [][]int64 // by group and node
 	sets [][]int   // the nodes of each group so far
+	held [][]int   // the groups of each node so far, sorted
 	load []int     // the number of groups of each node so far
 	// push[v*n+w] is the cheapest way to move some group from node v to node w. stale marks the
 	// nodes v whose entries must be computed again before they are used.
@@ -28,7 +29,7 @@ type move struct {
 }
 
 func newSpread(nodes int) *spread {
-	return &spread{load: make([]int, nodes), push: make([]move, nodes*nodes), stale: slices.Repeat([]bool{true}, nodes)}
+	return &spread{held: make([][]int, nodes), load: make([]int, nodes), push: make([]move, nodes*nodes), stale: slices.Repeat([]bool{true}, nodes)}
 }
 
 // add adds a group with its cost on each node.
@@ -93,12 +94,12 @@ func (sp *spread) assign(group int) bool {
 		v := queue[0]
 		queued[v] = false
 		sp.refresh(v)
-		for w := range n {
-			m := sp.push[v*n+w]
-			if m.cost >= impossible || dist[v]+m.cost >= dist[w] {
+		here := dist[v]
+		for w, m := range sp.push[v*n : (v+1)*n] {
+			if here+m.cost >= dist[w] || m.cost >= impossible {
 				continue
 			}
-			dist[w], came[w] = dist[v]+m.cost, v
+			dist[w], came[w] = here+m.cost, v
 			if !queued[w] {
 				queued[w] = true
 				queue = append(queue, w)
@@ -118,14 +119,22 @@ func (sp *spread) assign(group int) bool {
 	for v := best; ; v = came[v] {
 		if came[v] < 0 {
 			sp.sets[group] = append(sp.sets[group], v)
+			sp.hold(v, group)
 			sp.touch(group)
 			return true
 		}
 		g := sp.push[came[v]*n+v].group
 		sp.touch(g)
 		sp.sets[g][slices.Index(sp.sets[g], came[v])] = v
+		sp.held[came[v]] = slices.DeleteFunc(sp.held[came[v]], func(other int) bool { return other == g })
+		sp.hold(v, g)
 		sp.stale[v] = true
 	}
+}
+
+func (sp *spread) hold(v, group int) {
+	at, _ := slices.BinarySearch(sp.held[v], group)
+	sp.held[v] = slices.Insert(sp.held[v], at, group)
 }
 
 // touch marks the entries in push as stale for all nodes of a group.
@@ -146,11 +155,8 @@ func (sp *spread) refresh(v int) {
 	for w := range row {
 		row[w] = move{cost: impossible}
 	}
-	for gi, set := range sp.sets {
-		if !slices.Contains(set, v) {
-			continue
-		}
-		more := sp.crowding(gi)
+	for _, gi := range sp.held[v] {
+		set, more := sp.sets[gi], sp.crowding(gi)
 		if more != nil {
 			// A move out of the zone gains what the group's last node there has cost. A move within it changes nothing.
 			home := sp.zones.of[v]

@@ -98,7 +98,7 @@ export function view({ status, plan }) {
       cells: [h('b', null, name(label(status, n))), ...zoned ? [name(n.zone)] : [], n.reachable ? (n.state || '').replace('NODE_STATE_', '').toLowerCase() || 'active' : h('span.violates', null, '✕ does not answer'), h('code', null, n.client_address), n.replicas, n.leaders,
         n.reachable && n.clock_offset ? `${Math.round(parseFloat(n.clock_offset) * 1000)} ms` : '', Number(n.space?.total_bytes) ? `${bytes(n.space.free_bytes)} of ${bytes(n.space.total_bytes)} free` : '', name(n.version)],
     })))),
-    zoned ? zones(status) : null,
+    zoned && (status.zone_risks.length || groups.every(g => g.leader)) ? zones(status) : null,
     h('section', null, h('h2', null, 'What moves', plan?.paused ? h('small', null, 'paused') : null),
       moving.length ? table([['When'], ['Shard'], ['What'], ['Why', 'wide']], moving.slice(0, 30).map(([when, m], i) => ({ key: i, cells: [when, m.shard || 'catalog', moveText(m), name(m.why || '')] }))) : null,
       plan?.waiting.length ? h('ul', null, plan.waiting.slice(0, 10).map(w => h('li', null, name(w.why)))) : null,
