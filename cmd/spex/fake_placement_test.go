@@ -70,7 +70,7 @@ func (f *fakeCluster) GetPlan(context.Context, *spexv1.GetPlanRequest) (*spexv1.
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := f.placingLocked()
-	resp := &spexv1.GetPlanResponse{Paused: p.paused, DeadAfter: durationpb.New(p.deadAfter), Replicas: p.replicas}
+	resp := &spexv1.GetPlanResponse{Paused: p.paused, DeadAfter: durationpb.New(p.deadAfter), Replicas: p.replicas, ShardAdvice: f.statusAnswer.GetShardAdvice()}
 	if !p.moves {
 		return resp, nil
 	}

@@ -218,6 +218,18 @@ func (f *fakeCluster) command(t *testing.T, name string) string {
 		f.statusAnswer = healthyStatus()
 		n3 := f.statusAnswer.Nodes[2]
 		n3.ClockOffset, n3.Alarms = durationpb.New(time.Hour), []string{"its clock is 1h0m0s ahead of the median of the cluster"}
+	case "three-zones":
+		f.statusAnswer = healthyStatus()
+		for i, n := range f.statusAnswer.Nodes {
+			n.Zone = string(rune('a' + i))
+		}
+	case "two-zones":
+		f.statusAnswer.Nodes[2].Zone = "a"
+		f.statusAnswer.ZoneRisks = []*spexv1.ZoneRisk{{Zone: "a", Shards: []uint32{0, 1, 2}, Why: "without zone a, the catalog and shards 1, 2 would have no majority"}}
+	case "few-shards":
+		f.statusAnswer.ShardAdvice = &spexv1.ShardAdvice{
+			Shards: 8, Why: "with 2 shards for 3 nodes, 1 node can lead none", Command: "spex cluster shards 8", Automatic: f.settingsLocked().GetAutoSplit(),
+		}
 	case "diverge":
 		f.statusAnswer = healthyStatus()
 		f.statusAnswer.Shards[0].Replicas[2].StateHash = "dead"
