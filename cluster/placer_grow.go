@@ -30,7 +30,7 @@ func (n *Node) adviseShards(state plan.State) *spexv1.ShardAdvice {
 	if int(layout.Wanted) > len(layout.Slots) {
 		return nil
 	}
-	advice := plan.AdviseShards(state, len(layout.Slots)-len(layout.Splits))
+	advice := plan.AdviseShards(state)
 	if advice.Shards <= len(layout.Slots) {
 		return nil
 	}

@@ -16,9 +16,9 @@ type ShardAdvice struct {
 
 // AdviseShards finds out whether the cluster needs more shards: because nodes have none to lead, or because some must
 // hold twice as many replicas as others. Only nodes that answer and stay count. It advises at least two shards for each
-// node, so that the cluster can double before it needs more. first is the number of shards with which the cluster was
-// formed: since a split halves a shard, only its doublings give shards of equal size.
-func AdviseShards(s State, first int) ShardAdvice {
+// node, so that the cluster can double before it needs more. The number is a multiple of the present one, which
+// keeps shards of equal size equal.
+func AdviseShards(s State) ShardAdvice {
 	p := newPlanner(s)
 	nodes := 0
 	for _, id := range p.eligible {
@@ -41,10 +41,7 @@ func AdviseShards(s State, first int) ShardAdvice {
 	default:
 		return ShardAdvice{}
 	}
-	want := max(first, 1)
-	for want < 2*nodes || want <= shards {
-		want *= 2
-	}
+	want := (2*nodes + shards - 1) / shards * shards
 	return ShardAdvice{Shards: min(want, ring.MaxShards), Why: why}
 }
 

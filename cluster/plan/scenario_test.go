@@ -31,7 +31,7 @@ var rewrite = flag.Bool("rewrite", false, "write the actual outputs into testdat
 //	steps                       all steps
 //	run                         plan and carry out until nothing is left, a line for each round
 //	risks                       the zones that the cluster cannot lose
-//	advise first=6              whether it needs more shards, and what keeps it from splitting by itself
+//	advise                      whether it needs more shards, and what keeps it from splitting by itself
 //	show                        where everything is
 func TestScenarios(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.txt")
@@ -130,10 +130,8 @@ func (c *stage) do(words []string, out *strings.Builder) error {
 			fmt.Fprintf(out, "%s (avoidable: %v)\n", r.Why, r.Avoidable)
 		}
 	case "advise":
-		first, err := strconv.Atoi(args["first"])
-		advice := AdviseShards(c.State, first)
+		advice := AdviseShards(c.State)
 		fmt.Fprintf(out, "%d shards: %s; unrest: %s\n", advice.Shards, cmp.Or(advice.Why, "enough"), cmp.Or(Unrest(c.State), "none"))
-		return err
 	case "show":
 		c.show(out)
 	default:

@@ -46,7 +46,7 @@ func TestANewClusterSurvivesTheLossOfAZone(t *testing.T) {
 		if len(status.GetZoneRisks()) > 0 || status.GetNodes()[4].GetZone() != "c" {
 			t.Fatalf("the status is %v", status)
 		}
-		if advice := status.GetShardAdvice(); advice.GetCommand() != "spex cluster shards 16" || advice.GetAutomatic() {
+		if advice := status.GetShardAdvice(); advice.GetCommand() != "spex cluster shards 12" || advice.GetAutomatic() {
 			t.Errorf("with 4 shards for 5 nodes, the advice is %v", advice)
 		}
 		loseZone(t, c, zones, "a")
@@ -93,7 +93,7 @@ func TestShardsSplitByThemselvesAsNodesJoin(t *testing.T) {
 			time.Sleep(patience + 5*time.Second)
 			plan, err := cl.Plan(testContext(t))
 			told := why == "" || slices.ContainsFunc(plan.GetWaiting(), func(w *spexv1.PlanWait) bool { return strings.Contains(w.GetWhy(), why) })
-			if shards := len(c.Status(0).GetShards()); err != nil || shards != 3 || !told || plan.GetShardAdvice().GetShards() != 12 {
+			if shards := len(c.Status(0).GetShards()); err != nil || shards != 3 || !told || plan.GetShardAdvice().GetShards() != 9 {
 				t.Fatalf("%d shards, the plan is %v, %v; want it to wait: %s", shards, plan, err, why)
 			}
 		}
@@ -118,8 +118,8 @@ func TestShardsSplitByThemselvesAsNodesJoin(t *testing.T) {
 		if status := c.Status(0); len(status.GetShards()) != 3 || !status.GetShardAdvice().GetAutomatic() {
 			t.Fatalf("soon after a restart, the status is %v", status)
 		}
-		awaitSettled(t, c, 0, "every node leads 3 of 12 shards", func(s *spexv1.GetStatusResponse) bool {
-			return s.GetShardAdvice() == nil && !slices.ContainsFunc(s.GetNodes(), func(n *spexv1.NodeStatus) bool { return n.GetLeaders() != 3 })
+		awaitSettled(t, c, 0, "every node leads at least 2 of 9 shards", func(s *spexv1.GetStatusResponse) bool {
+			return len(s.GetShards()) == 9 && s.GetShardAdvice() == nil && !slices.ContainsFunc(s.GetNodes(), func(n *spexv1.NodeStatus) bool { return n.GetLeaders() < 2 })
 		})
 	})
 }
