@@ -15,6 +15,7 @@ import (
 
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/shard"
 )
 
 // takeSnapshots answers installations as Raft does: it reads to the end, then responds.
@@ -237,4 +238,34 @@ func (s *countedStream) RecvMsg(m any) error {
 		s.count()
 	}
 	return err
+}
+
+// Raft finds the size in the request when it has read the data. A source that fails does not look like one that ends.
+func TestSnapshotOfUnknownSize(t *testing.T) {
+	a, b, _, _ := twoNodes(t, nil)
+	for _, tc := range []struct {
+		size int
+		end  error
+	}{{1, io.EOF}, {MaxSnapshotChunkBytes, io.EOF}, {MaxSnapshotChunkBytes + 1, io.EOF}, {MaxSnapshotChunkBytes + 1, io.ErrUnexpectedEOF}} {
+		sent := make(chan error, 1)
+		go func() {
+			src := io.MultiReader(bytes.NewReader(make([]byte, tc.size)), iotest.ErrReader(tc.end))
+			sent <- a.InstallSnapshot("n2", "n2", &raft.InstallSnapshotRequest{Size: shard.UnknownSize}, &raft.InstallSnapshotResponse{}, src)
+		}()
+		var rpc raft.RPC
+		select {
+		case rpc = <-b.Consumer():
+		case err := <-sent: // the sender has given up before the receiver began
+			if tc.end == io.EOF || err == nil {
+				t.Errorf("%+v: %v", tc, err)
+			}
+			continue
+		}
+		n, err := io.Copy(io.Discard, rpc.Reader)
+		whole := err == nil && n == int64(tc.size) && rpc.Command.(*raft.InstallSnapshotRequest).Size == n
+		rpc.Respond(&raft.InstallSnapshotResponse{Success: whole}, err)
+		if sendErr := <-sent; whole != (tc.end == io.EOF) || whole != (sendErr == nil) {
+			t.Errorf("%+v: %d bytes arrived, %v; the sender has %v", tc, n, err, sendErr)
+		}
+	}
 }

@@ -1,0 +1,77 @@
+package golden
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cluster/diskspace"
+	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/shard/store"
+)
+
+// fullSnapshots counts the snapshots of shards that are too large to be markers.
+func fullSnapshots(data string) (n int) {
+	files, _ := filepath.Glob(filepath.Join(data, "raft", "groups", "000[1-9]", "snapshots", "*", "state.bin"))
+	for _, file := range files {
+		if info, err := os.Stat(file); err == nil && info.Size() > 4<<10 {
+			n++
+		}
+	}
+	return n
+}
+
+// A server does not start without room for the conversion. It keeps the snapshots of the earlier release until the
+// upgrade is finished, and then deletes them, although nobody writes.
+func TestConversion(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	unpack(t, "level-4/data.tar.gz", dir)
+	data := filepath.Join(dir, "data")
+	if fullSnapshots(data) == 0 {
+		t.Fatal("the data has no snapshot")
+	}
+	cfg := config(data, time.Now())
+	cfg.Space = diskspace.DefaultLimits()
+	cfg.Hooks.Space = func() (store.Usage, error) { return store.Usage{FreeBytes: 50<<20 + 1<<10, TotalBytes: 1000 << 20}, nil }
+	s, err := server.Start(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := s.Ready(ctx); err == nil || !strings.Contains(err.Error(), "to convert the shards of this node, but can use only 1.0 KiB") {
+		t.Errorf("a start without room: %v", err)
+	}
+	if err := s.Close(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if states, _ := fs.Glob(os.DirFS(data), "raft/groups/*/state"); len(states) > 0 {
+		t.Errorf("the server has begun to convert: %q", states)
+	}
+
+	s = open(t, data, time.Now(), func(cfg *server.Config) { cfg.HoldUpgrades = true })
+	if fullSnapshots(data) == 0 {
+		t.Error("the earlier release has lost its snapshots before the upgrade was finished")
+	}
+	c, err := client.Dial(ctx, client.Options{Addresses: []string{s.Addr()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.FinishUpgrade(ctx); err != nil {
+		t.Fatal(err)
+	}
+	for poll := time.Tick(20 * time.Millisecond); fullSnapshots(data) > 0; {
+		select {
+		case <-poll:
+		case <-ctx.Done():
+			t.Fatal("the full snapshots are still there")
+		}
+	}
+}
