@@ -151,7 +151,7 @@ func TestALateSnapshotIsWrittenWithoutPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		turns := newTurns()
 		newReplica := func() *fsmAdapter {
-			return &fsmAdapter{snapshotBytes: 1000, machine: slowMachine{}, turns: turns, ctx: t.Context(), due: make(chan struct{}, 1), stuck: newStuck(Config{})}
+			return newFSMAdapter(Config{SnapshotBytes: 1000, Machine: slowMachine{&listMachine{}}, turns: turns})
 		}
 		r, other := newReplica(), newReplica()
 		write := func(what string, want time.Duration) {

@@ -18,8 +18,8 @@ import (
 	"github.com/spexio/spex/internal/long"
 )
 
-// outages records what a power loss would leave of a node: before each sync of its state, and after each snapshot and
-// each cut of its log. The stores of Raft are in memory, and count as durable when a call returns. The tests of
+// outages records what a power loss would leave of a node: before each sync of its state, around each snapshot, and
+// after each cut of its log. The stores of Raft are in memory, and count as durable when a call returns. The tests of
 // shard/store show that for the real ones.
 type outages struct {
 	disk   *stateDisk
@@ -51,13 +51,16 @@ func (c *stateCluster) watchOutages(id string, unsynced []int) *outages {
 	o.promised, _ = n.stores.Logs.LastIndex()
 	n.stores.Logs, n.stores.Snapshots = outageLog{n.stores.Logs.(memoryLog), o}, outageSnapshots{n.stores.Snapshots, o}
 	o.disk.setHook(func(op errorfs.Op) error {
-		if op.Kind != errorfs.OpFileSync && op.Kind != errorfs.OpFileSyncData {
-			return nil
+		if op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData {
+			o.now()
 		}
-		return o.after(func() error { return nil })
+		return nil
 	})
 	return o
 }
+
+// now takes images.
+func (o *outages) now() { _ = o.after(func() error { return nil }) }
 
 // after makes a change, and then takes images.
 func (o *outages) after(change func() error) error {
@@ -112,6 +115,7 @@ type outageSink struct {
 }
 
 func (s outageSink) Close() error {
+	s.now()
 	return s.after(func() error {
 		s.promised = max(s.promised, s.index)
 		return s.SnapshotSink.Close()

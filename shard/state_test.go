@@ -15,6 +15,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -69,6 +70,7 @@ func TestTheOnlyVoterContinuesAfterItsState(t *testing.T) {
 
 // The old release goes on with the same log, and deletes an order. The new one then has its state, not its own old one.
 func TestBackToTheOldReleaseAndForwardAgain(t *testing.T) {
+	long.Only(t)
 	for _, oldCuts := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {
 			c := newStateCluster(t, fsm.LevelDisk-1, nil, "a", "b")

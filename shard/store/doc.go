@@ -9,12 +9,16 @@
 //	DIR/groups/0000/log.db            the catalog's log (raft-boltdb)
 //	DIR/groups/NNNN/stable.db         term, vote, record of the newest snapshot (raft-boltdb)
 //	DIR/groups/NNNN/snapshots/ID/     state.bin (framed, see snapfile.go) and raft's meta.json
+//	DIR/groups/NNNN/state/            a shard's instances; not this package's, but removed with the group
 //
 // Pebble keys are (kind, group, index), big endian. Each StoreLogs is one batch that is
 // committed with a sync, so the appends of many groups share an fsync. A value carries
 // a checksum over key and value. A read from disk never returns a damaged entry; its error
 // names the group and the index. The newest entries are also kept in memory (see
 // recent.go), so that raft does not read back what it has just appended.
+//
+// From feature level 8 on, the snapshot of a shard is a marker of a few bytes, which names
+// a checkpoint in state/ (see internal/diskstate). This package treats it like any other.
 //
 // # Assumptions
 //
@@ -82,7 +86,8 @@
 // the record goes to the stable store. Then raft compacts the log. A crash before the
 // final name leaves a *.tmp directory, which open removes. A crash before the record
 // leaves the old record and the old log valid, and open removes the new snapshot. After
-// the record the new snapshot is valid, whether or not the log was compacted.
+// the record the new snapshot is valid, whether or not the log was compacted. The snapshot
+// before it is then deleted at once if it is much larger, and otherwise with the next one.
 //
 // Install a snapshot from the leader: the snapshot is written and recorded as above. Then
 // raft restores it and empties the log. A crash before the log is empty leaves a log that

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/broken"
 )
@@ -72,6 +73,51 @@ func TestBrokenBuildsAreCaught(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestALogThatIsCutTooEarlyIsCaught: a build that cuts its log before the checkpoint is durable loses instances in a kill.
+// The server notices that, so the drill never gets a wrong answer. The same build without the break has all instances.
+func TestALogThatIsCutTooEarlyIsCaught(t *testing.T) {
+	skipIfShort(t)
+	path, err := brokenBinary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const instances = 1200 // of 8 kB: enough log for a snapshot, and too few for a checkpoint without it
+	for _, breaks := range []broken.Break{broken.CutBeforeCheckpoint, ""} {
+		s := newServers(t, 1, "--shards", "1", "--replicas", "1", "--test-record-cache", "64MiB")
+		nd := s.nodes[0]
+		nd.binary, nd.env = path, []string{broken.Env + "=" + string(breaks)}
+		s.start(nd)
+		s.awaitReady(nd, time.Minute)
+		applyText(t, s, walkSpec(0))
+		c, meta := s.dial(), client.WithMeta(map[string]string{"data": strings.Repeat("x", 8000)})
+		for i := range instances {
+			if _, err := c.Init(t.Context(), "walk", fmt.Sprint("bulk-", i), meta); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for begin := time.Now(); ; wait(10 * time.Millisecond) {
+			names := entries(t, filepath.Join(nd.dir, "raft", "groups", "0001", "snapshots"))
+			if len(names) > 0 && !strings.HasSuffix(names[0], ".tmp") {
+				break
+			} else if time.Since(begin) > time.Minute {
+				t.Fatalf("the shard has taken no snapshot: %q", names)
+			}
+		}
+		wait(time.Second) // for its record
+		s.kill(nd)
+		s.start(nd)
+		s.awaitReady(nd, time.Minute)
+		status, err := s.dial().Status(t.Context(), false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		shard := status.GetShards()[0]
+		if lost := strings.Contains(shard.GetReplicas()[0].GetError(), "but had entry"); lost != (breaks != "") || !lost && shard.GetInstances() != instances {
+			t.Errorf("with the breaks %q: %v", breaks, shard)
+		}
 	}
 }
 
@@ -279,7 +325,7 @@ func TestBrokenTable(t *testing.T) {
 		}
 	}
 	for _, b := range broken.Breaks() {
-		if !slices.ContainsFunc(breakCases, func(c breakCase) bool { return c.what == b }) {
+		if b != broken.CutBeforeCheckpoint && !slices.ContainsFunc(breakCases, func(c breakCase) bool { return c.what == b }) {
 			t.Errorf("no case of breakCases covers the break %s", b)
 		}
 	}

@@ -123,7 +123,7 @@ func TestKillsDuringSnapshotInstall(t *testing.T) {
 
 func killInInstalls(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 1))
-	a := newArena(t, 3, "--shards", "1")
+	a := newArena(t, 3, "--shards", "1", "--test-record-cache", "8MiB")
 	applyText(t, a.servers, chaosSpec)
 	p := startProbes(a, "probe", 1)
 	load := startChaosLoad(a, seed)
@@ -134,7 +134,7 @@ func killInInstalls(t *testing.T, seed uint64) {
 	killed := fault{name: "kill-in-install", what: "SIGKILL of a follower that gets a snapshot of 96 MB, or goes on with what it has of it"}
 	for _, w := range installWindows {
 		begin := time.Now()
-		a.killInInstall(away, w.name, w.hit, w.whole)
+		a.killInInstall(away, w.name, w.hit, w.fresh, w.whole)
 		p.recordFault(t, killed, begin)
 	}
 	away.binary, away.env = "", nil
@@ -150,6 +150,7 @@ func killInInstalls(t *testing.T, seed uint64) {
 	a.start(away)
 	a.awaitReady(away, 60*time.Second)
 	p.recordFault(t, fault{name: "install", what: "that follower is started for good, gets what it still lacks, and is ready"}, begin)
+	a.killInRebuild(away)
 	load.end()
 	p.end()
 	a.awaitAgreement(60 * time.Second)
@@ -159,22 +160,39 @@ func killInInstalls(t *testing.T, seed uint64) {
 	a.checkAlive()
 }
 
+const rebuildWindow = "cluster/damaged-replica-deleted"
+
+// killInRebuild deletes the state of a node's only shard. The node deletes the rest of the replica, dies, and is started again.
+func (a *arena) killInRebuild(nd *node) {
+	a.signal(nd, syscall.SIGKILL)
+	<-nd.done
+	if err := os.RemoveAll(filepath.Join(nd.dir, "raft", "groups", "0001", "state")); err != nil {
+		a.t.Fatal(err)
+	}
+	a.dieAt(nd, rebuildWindow, 1)
+	nd.binary, nd.env = "", nil
+	a.start(nd)
+	a.awaitReady(nd, 60*time.Second)
+}
+
 // installWindows are the failpoints at which a node dies while its leader sends it the snapshot of
-// a shard. hit is the hit of the failpoint that belongs to this transfer. whole is set if the
-// snapshot is complete on disk by then.
+// a shard. hit is the hit of the failpoint that belongs to this transfer. fresh is how many snapshots the node
+// has begun by then: none if it loads the one that it has recorded. whole is set if they are complete.
 var installWindows = []struct {
 	name  string
 	hit   int
+	fresh int
 	whole bool
 }{
-	{"transport/snapshot-arriving", 2, false},
-	{"store/install-written", 1, true},
-	{"store/install-recorded", 1, true},
+	{"transport/snapshot-arriving", 2, 1, false},
+	{"store/install-written", 1, 1, true},
+	{"store/install-recorded", 1, 1, true},
+	{"diskstate/snapshot-loaded", 1, 0, true},
+	{"shard/loaded-before-marker", 1, 0, true},
 }
 
-// killInInstall starts a node that needs a snapshot, and checks that it dies at the failpoint, with
-// one new snapshot on disk, which is complete or not as "whole" says.
-func (a *arena) killInInstall(nd *node, point string, hit int, whole bool) {
+// dieAt starts a node, and checks that it dies at the failpoint.
+func (a *arena) dieAt(nd *node, point string, hit int) {
 	t := a.t
 	t.Helper()
 	path, err := failpointBinary()
@@ -185,25 +203,33 @@ func (a *arena) killInInstall(nd *node, point string, hit int, whole bool) {
 	if err := os.Mkdir(v.markers, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	snapshots := filepath.Join(nd.dir, "raft", "groups", "0001", "snapshots")
-	before := entries(t, snapshots)
 	nd.binary, nd.env = path, []string{fmt.Sprintf("%s=%s=kill@%d", failpoint.EnvPoints, point, hit), failpoint.EnvDir + "=" + v.markers}
 	a.start(nd)
 	select {
 	case <-nd.done:
 	case <-time.After(60 * time.Second):
-		t.Fatalf("%s has not reached the failpoint %s: it got no snapshot", nd.name, point)
+		t.Fatalf("%s has not reached the failpoint %s", nd.name, point)
 	}
 	v.checkDeath(t)
+}
+
+// killInInstall starts a node that needs a snapshot, and checks that it dies at the failpoint, with
+// as many new snapshots on disk as "want" says, which are complete or not as "whole" says.
+func (a *arena) killInInstall(nd *node, point string, hit, want int, whole bool) {
+	t := a.t
+	t.Helper()
+	snapshots := filepath.Join(nd.dir, "raft", "groups", "0001", "snapshots")
+	before := entries(t, snapshots)
+	a.dieAt(nd, point, hit)
 	var fresh []string
 	for _, name := range entries(t, snapshots) {
 		if !slices.Contains(before, name) && strings.HasSuffix(name, ".tmp") != whole {
 			fresh = append(fresh, name)
 		}
 	}
-	if len(fresh) != 1 {
-		t.Errorf("%s died at %s, want one new snapshot of shard 1, whole: %t; there are %q, before that %q",
-			nd.name, point, whole, entries(t, snapshots), before)
+	if len(fresh) != want {
+		t.Errorf("%s died at %s, want %d new snapshots of shard 1, whole: %t; there are %q, before that %q",
+			nd.name, point, want, whole, entries(t, snapshots), before)
 	}
 	t.Logf("%s died at %s with %q of shard 1", nd.name, point, fresh)
 }

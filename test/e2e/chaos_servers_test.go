@@ -98,7 +98,9 @@ func (a *arena) address(nd *node) {
 	nd.args = append(append([]string{"server", "--name", nd.name, "--data-dir", nd.dir}, a.hosts[nd].settle(nd)...),
 		"--expect", fmt.Sprint(a.expect), "--join", a.join(),
 		// The free space on this machine must not affect the tests.
-		"--space-low", "0", "--space-stop", "0")
+		"--space-low", "0", "--space-stop", "0",
+		// Far less than the instances of any test take, so that all faults meet checkpoints and reads from disk.
+		"--test-record-cache", "64KiB")
 	nd.args = append(nd.args, a.extra...)
 }
 

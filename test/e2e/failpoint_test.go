@@ -82,6 +82,7 @@ var windows = []window{
 	{name: "cluster/joint-before-propose", action: "kill", hit: at(1), node: proposer},
 	{name: "cluster/deadline-before-propose", note: "timeouts", action: "kill", hit: at(1), timed: true},
 	{name: "cluster/deadline-before-propose", note: "later", action: "kill", hit: at(2), timed: true},
+	{name: "diskstate/checkpoint-written", action: "kill", hit: at(1), bulk: true},
 	{name: "store/snapshot-written", note: "shard", action: "kill", hit: at(2), bulk: true},
 	{name: "store/snapshot-recorded", note: "shard", action: "kill", hit: at(2), bulk: true},
 }
@@ -125,7 +126,7 @@ func TestFailpoint(t *testing.T) {
 
 // TestEveryFailpointHasAWindow: some test uses every failpoint of the code.
 func TestEveryFailpointHasAWindow(t *testing.T) {
-	armed := map[string]bool{}
+	armed := map[string]bool{rebuildWindow: true}
 	for _, w := range windows {
 		armed[w.name] = true
 	}

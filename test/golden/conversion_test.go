@@ -38,7 +38,9 @@ func TestConversion(t *testing.T) {
 	}
 	cfg := config(data, time.Now())
 	cfg.Space = diskspace.DefaultLimits()
-	cfg.Hooks.Space = func() (store.Usage, error) { return store.Usage{FreeBytes: 50<<20 + 1<<10, TotalBytes: 1000 << 20}, nil }
+	cfg.Hooks.Space = func() (store.Usage, error) {
+		return store.Usage{FreeBytes: 50<<20 + 1<<10, TotalBytes: 1000 << 20}, nil
+	}
 	s, err := server.Start(cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -145,13 +145,7 @@ func wantTotals(t *testing.T, address string) {
 // the requests.
 func open(t *testing.T, data string, at time.Time, configure ...func(*server.Config)) *server.Server {
 	t.Helper()
-	late := time.Since(at) - time.Minute
-	cfg := server.Config{
-		Name: "n1", ClusterName: "spex", DataDir: data, Expect: 1, Shards: 2, Replicas: 1,
-		Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", HTTPListen: "127.0.0.1:0",
-		Timing: shard.Test(), GossipTimings: gossip.TestTimings(),
-		Hooks: server.Hooks{Now: func() time.Time { return time.Now().Add(-late) }},
-	}
+	cfg := config(data, at)
 	for _, change := range configure {
 		change(&cfg)
 	}
@@ -172,6 +166,17 @@ func open(t *testing.T, data string, at time.Time, configure ...func(*server.Con
 		t.Fatal(err)
 	}
 	return s
+}
+
+// config is the configuration of open.
+func config(data string, at time.Time) server.Config {
+	late := time.Since(at) - time.Minute
+	return server.Config{
+		Name: "n1", ClusterName: "spex", DataDir: data, Expect: 1, Shards: 2, Replicas: 1,
+		Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", HTTPListen: "127.0.0.1:0",
+		Timing: shard.Test(), GossipTimings: gossip.TestTimings(),
+		Hooks: server.Hooks{Now: func() time.Time { return time.Now().Add(-late) }},
+	}
 }
 
 // restore puts the only backup in a directory into a fresh server.

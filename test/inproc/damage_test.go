@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster"
 	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
@@ -99,7 +100,7 @@ func testADamagedStateIsRebuilt(t *testing.T) {
 				t.Fatal(err)
 			}
 		}},
-	} {
+	}[:long.Pick(1, 3)] {
 		c.MustStop(i)
 		damage.do(t, c.stateDir(i))
 		c.Relaunch(i)
@@ -125,6 +126,7 @@ func TestADamagedStateStaysWithoutAMajority(t *testing.T) {
 }
 
 func testADamagedStateStaysWithoutAMajority(t *testing.T) {
+	long.Only(t)
 	log := newRecorder()
 	c := startWithOrders(t, 2, log)
 	c.MustStop(0)
