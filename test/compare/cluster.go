@@ -72,17 +72,23 @@ type server struct {
 	ended chan struct{}
 }
 
-// start starts a cluster with its data in a new directory, and waits until it serves. The caller calls
-// stop, also after an error.
-func (s *system) start(ctx context.Context, dir string, secure bool) (*cluster, error) {
-	c := &cluster{system: s, dir: dir, secure: secure}
-	free, err := freeport.Addresses(5 * members)
+// newCluster makes the directory of a cluster, and chooses the addresses of its servers.
+func (s *system) newCluster(dir string, servers int) (*cluster, error) {
+	c := &cluster{system: s, dir: dir}
+	free, err := freeport.Addresses(5 * servers)
 	if err != nil {
 		return c, err
 	}
-	kinds := slices.Collect(slices.Chunk(free, members))
+	kinds := slices.Collect(slices.Chunk(free, servers))
 	c.ports = ports{kinds[0], kinds[1], kinds[2], kinds[3], kinds[4]}
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	return c, os.Mkdir(dir, 0o700)
+}
+
+// start starts a cluster with its data in a new directory, and waits until it serves. The caller calls
+// stop, also after an error.
+func (s *system) start(ctx context.Context, dir string, secure bool) (*cluster, error) {
+	c, err := s.newCluster(dir, members)
+	if c.secure = secure; err != nil {
 		return c, err
 	}
 	if secure {
@@ -143,9 +149,11 @@ func (c *cluster) log(i int) string { return filepath.Join(c.dir, fmt.Sprintf("%
 
 func (c *cluster) spexArguments(i int) []string {
 	args := []string{
-		"server", "--name", fmt.Sprintf("n%d", i), "--data-dir", strconv.Itoa(i), "--expect", strconv.Itoa(members),
+		"server", "--name", fmt.Sprintf("n%d", i), "--data-dir", strconv.Itoa(i), "--expect", strconv.Itoa(len(c.ports.client)),
 		"--listen", c.ports.client[i], "--peer-listen", c.ports.peer[i], "--gossip", c.ports.gossip[i], "--http-listen", c.ports.http[i],
-		"--join", strings.Join(c.ports.gossip, ","),
+	}
+	if len(c.ports.gossip) > 1 {
+		args = append(args, "--join", strings.Join(c.ports.gossip, ","))
 	}
 	if c.secure {
 		args = append(args, strings.Fields(spexSecurity)...)
@@ -207,11 +215,16 @@ func (c *cluster) lastWords(i int) error {
 
 // stop kills the servers and deletes their data.
 func (c *cluster) stop() error {
+	c.kill()
+	return os.RemoveAll(c.dir)
+}
+
+func (c *cluster) kill() {
 	for _, s := range c.servers {
 		_ = s.cmd.Process.Kill() // fails only if the server has ended
 	}
 	for _, s := range c.servers {
 		<-s.ended
 	}
-	return os.RemoveAll(c.dir)
+	c.servers = nil
 }

@@ -10,4 +10,8 @@
 //
 // One cluster runs at a time, so that the idle work of the others does not count. Each starts with empty
 // directories, takes all loads, and is killed. The client is 'spex bench' for both systems.
+//
+// With --orders it measures single servers that hold many orders instead:
+//
+//	go run ./test/compare --orders 1000000,10000000 --turns 3 --beside OLDER-SPEX --keep /tmp/orders
 package main

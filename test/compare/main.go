@@ -29,6 +29,9 @@ type options struct {
 	flags       string
 	beside      string
 	besideFlags string
+	orders      string
+	load        int
+	keep        string
 }
 
 func main() {
@@ -45,6 +48,9 @@ func main() {
 	flag.StringVar(&o.besideFlags, "beside-flags", "", "more flags for the servers of --beside; without --beside, this build runs with them too")
 	flag.StringVar(&o.spex, "spex", "", "the spex `program` to measure (default: build it)")
 	flag.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of each Spex server, row and turn; profiling slows the servers a little")
+	flag.StringVar(&o.orders, "orders", "", "measure one server with each of these `numbers` of orders, comma separated; then --rows takes "+strings.Join(sizeRowNames(), ",")+" (default all but the last)")
+	flag.IntVar(&o.load, "load", 40_000, "with --orders: the `number` of new orders of a turn")
+	flag.StringVar(&o.keep, "keep", "", "with --orders: a `directory` beside --dir in which filled servers stay for later runs")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -57,10 +63,6 @@ func main() {
 // compare measures everything and prints the table. When a system fails in one turn, compare goes on with
 // the next system, and returns an error at the end.
 func compare(ctx context.Context, o options) (err error) {
-	rows, err := chooseRows(o.rows)
-	if err != nil {
-		return err
-	}
 	if flag.NArg() > 0 || o.turns < 1 || o.duration <= 0 {
 		return errors.New("compare takes flags only, and --turns and --duration above zero")
 	}
@@ -70,7 +72,38 @@ func compare(ctx context.Context, o options) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	warnAboutMemory(dir)
-	o.dir = dir
+	if o.dir, err = filepath.Abs(dir); err != nil {
+		return err
+	}
+	if o.orders != "" {
+		return compareSizes(ctx, o)
+	}
+	return compareLoads(ctx, o)
+}
+
+func compareSizes(ctx context.Context, o options) error {
+	o.etcd = ""
+	b, err := newSizeRun(o)
+	if err != nil {
+		return err
+	}
+	systems, err := prepare(ctx, o)
+	if err != nil {
+		return err
+	}
+	err = b.run(ctx, systems)
+	if len(b.found) > 0 {
+		fmt.Printf("Median (lowest to highest) of %d turns of %s orders, %d cores, %s.\n\n", o.turns, thousands(float64(o.load)), runtime.NumCPU(), runtime.Version())
+		fmt.Print(b.found.table(b.sizes))
+	}
+	return errors.Join(append(b.failures, err)...)
+}
+
+func compareLoads(ctx context.Context, o options) error {
+	rows, err := chooseRows(o.rows)
+	if err != nil {
+		return err
+	}
 	systems, err := prepare(ctx, o)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ const profileDelay = time.Second
 // The caller calls saved, which waits for the files.
 func (c *cluster) profile(ctx context.Context, name string, load time.Duration) (saved func() error) {
 	var saving sync.WaitGroup
-	errs := make([]error, members)
+	errs := make([]error, len(c.ports.metrics))
 	if c.profiles != "" {
 		for i, addr := range c.ports.metrics {
 			file := filepath.Join(c.profiles, fmt.Sprintf("%s.n%d.pprof", name, i))

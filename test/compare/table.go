@@ -87,7 +87,12 @@ func spread(values []float64, format func(float64) string) string {
 	case 1:
 		return format(values[0])
 	}
-	return fmt.Sprintf("%s (%s to %s)", format((values[(n-1)/2]+values[n/2])/2), format(values[0]), format(values[n-1]))
+	return fmt.Sprintf("%s (%s to %s)", format(median(values)), format(values[0]), format(values[n-1]))
+}
+
+func median(values []float64) float64 {
+	sorted, n := slices.Sorted(slices.Values(values)), len(values)
+	return (sorted[(n-1)/2] + sorted[n/2]) / 2
 }
 
 func (r results) value(c cell, col column) string {
