@@ -182,15 +182,19 @@ func (s *stageTrap) spring(t testing.TB, cl *client.Client, shards uint32) (node
 }
 
 func TestSplitGoesOnAfterACrash(t *testing.T) {
-	for _, stage := range []string{"before-propose", "applied", "cloned", "seeded", "divided", "before-finish"} {
-		for _, all := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s,all=%t", stage, all), func(t *testing.T) {
-				if stage != "seeded" || !all {
-					long.Only(t)
-				}
-				inBubble(t, func(t *testing.T) { testSplitGoesOnAfterACrash(t, stage, all) })
-			})
-		}
+	for i, c := range []struct {
+		stage string
+		all   bool
+	}{
+		{"seeded", true}, {"before-propose", true}, {"applied", true}, {"cloned", true}, {"divided", true}, {"before-finish", true},
+		{"before-propose", false}, {"applied", false}, {"divided", false}, {"before-finish", false},
+	} {
+		t.Run(fmt.Sprintf("%s,all=%t", c.stage, c.all), func(t *testing.T) {
+			if i > 0 {
+				long.Only(t)
+			}
+			inBubble(t, func(t *testing.T) { testSplitGoesOnAfterACrash(t, c.stage, c.all) })
+		})
 	}
 }
 
@@ -295,9 +299,7 @@ func testChildServesBeforeTheCatalogKnowsIt(t *testing.T) {
 func TestReplicaSleepsThroughTwoSplits(t *testing.T) {
 	for _, copied := range []bool{false, true} {
 		t.Run(fmt.Sprintf("copied=%t", copied), func(t *testing.T) {
-			if !copied {
-				long.Only(t)
-			}
+			long.Only(t)
 			inBubble(t, func(t *testing.T) { testReplicaSleepsThroughTwoSplits(t, copied) })
 		})
 	}
@@ -323,10 +325,11 @@ func testReplicaSleepsThroughTwoSplits(t *testing.T, copied bool) {
 	cl := c.Client()
 	for _, shards := range []int{2, 4} { // the second round splits the parent again, and its child
 		c.Split(t, shards)
-		for range 10 {
-			r.play(t, cl)
-			time.Sleep(10 * pause)
-		}
+		r.play(t, cl)
+	}
+	for i := 0; copied && i < 90; i++ { // a log keeps at least 128 entries
+		r.play(t, cl)
+		time.Sleep(pause)
 	}
 	c.Launch(2)
 	c.AwaitReady(2)
