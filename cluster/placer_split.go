@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
@@ -19,7 +20,7 @@ func (p *placer) splitNext(ctx context.Context, state plan.State) (begun bool) {
 		return false
 	}
 	for _, s := range fsm.NextSplits(layout.Slots, layout.Wanted) {
-		if g := groupOf(state, s.GetParent()); g.Leader == "" || g.Busy {
+		if !maySplit(state, groupOf(state, s.GetParent())) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, p.node.cfg.RouteBudget)
@@ -34,4 +35,10 @@ func (p *placer) splitNext(ctx context.Context, state plan.State) (begun bool) {
 		return true
 	}
 	return false
+}
+
+// maySplit reports whether a shard can split now. Its nodes need disk space while both halves rewrite the files that they share.
+func maySplit(state plan.State, g plan.Group) bool {
+	short := slices.ContainsFunc(state.Nodes, func(n plan.Node) bool { return n.Short && slices.Contains(g.Placed, n.ID) })
+	return g.Leader != "" && !g.Busy && !short
 }

@@ -42,9 +42,11 @@ func (r *replica) divide(state *diskstate.Machine) error {
 			return fmt.Errorf("divide the shard: %w", err)
 		}
 		state.Sweep()
-		failpoint.Hit("cluster/split-divided")
-		if err := r.node.cfg.AtSplit(r.ctx, "divided"); err != nil {
-			return err
+		if r.id == s.GetParent() {
+			failpoint.Hit("cluster/split-divided")
+			if err := r.node.cfg.AtSplit(r.ctx, "divided"); err != nil {
+				return err
+			}
 		}
 	}
 	if n := len(machine.Splits()); n != r.splits { // also after a copy

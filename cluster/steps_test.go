@@ -40,7 +40,7 @@ func TestNotAppliedCoversEveryAttempt(t *testing.T) {
 		}
 		n.router = newRouter(n)
 		steps := batch.Of(&spexv1.TransitionRequest{Id: "x", RequestId: "r"})
-		n.routeSteps(t.Context(), 1, steps, batch.Ignore)
+		n.routeSteps(t.Context(), 1, steps, false, batch.Ignore)
 		if got := steps[0].Err; got.GetReason() != typesv1.Reason_REASON_LIMIT_EXCEEDED || got.GetNotApplied() == peers.inDoubt {
 			t.Errorf("%+v: %v", peers, got)
 		}

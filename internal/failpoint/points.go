@@ -46,7 +46,7 @@ var points = []Point{
 	{Name: "cluster/split-applied", Window: "A replica has applied the entry with a split; no checkpoint need have it, and this node has no child."},
 	{Name: "cluster/split-cloned", Window: "The state of the child is on this node's disk; the child has no log and no vote here."},
 	{Name: "cluster/split-seeded", Window: "The child has its stores on this node and is not open; the parent still has both halves."},
-	{Name: "cluster/split-divided", Window: "The parent, or the child, has dropped the other half in memory; its checkpoint still has both."},
+	{Name: "cluster/split-divided", Window: "A replica of the parent has dropped the child's half in memory; its checkpoint may still have both."},
 	{Name: "cluster/split-before-finish", Window: "The child of a split has a leader and serves; the catalog does not route to it."},
 	{Name: "cluster/split-finished", Window: "The catalog has published the child of a split; the next split has not begun."},
 	{Name: "cluster/payload-staged", Window: "The chunks of a large payload are in a shard's log; the command that uses them is not."},

@@ -122,6 +122,11 @@ func testSplitWhileAProgramWrites(t *testing.T) {
 	_, err = cl.SetShards(ctx, 2, false)
 	wantReason(t, err, typesv1.Reason_REASON_INVALID_ARGUMENT)
 
+	changes, err := cl.Changes(ctx, client.ChangeFilter{AllNamespaces: true})
+	if err != nil || !slices.ContainsFunc(changes.GetChanges(), func(ch *spexv1.Change) bool { return ch.GetDetail() == "shards=3" }) {
+		t.Fatalf("the audit log: %v, %v", changes, err)
+	}
+
 	// The command lines still say one shard.
 	c.MustStop(1)
 	c.Launch(1)
@@ -291,6 +296,7 @@ func testChildServesBeforeTheCatalogKnowsIt(t *testing.T) {
 	if layout, err := cl.Shards(ctx); err != nil || len(layout.GetShards()) != 1 || !layout.GetSplits()[0].GetBegun() {
 		t.Fatalf("the split should not have finished: %v, %v", layout, err)
 	}
+	c.Leader(0, 1) // the status copes with a replica of a shard that the catalog does not list
 	close(trap.opened)
 	c.Split(t, 2)
 	r.check(t, c, 2)
