@@ -108,11 +108,12 @@ func processorTime(t testing.TB) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkIdleInstance reports the memory of an instance that has three steps and remembers three requests.
+// BenchmarkIdleInstance reports what a shard in memory takes for an instance that has three steps and remembers three requests.
 func BenchmarkIdleInstance(b *testing.B) {
 	const instances = 50_000
 	for b.Loop() {
 		l, s := newShipments(b)
+		s.SetCacheBytes(0)
 		l.ship(0, 20_000) // so that the shard has all reports that it keeps
 		before := liveHeap()
 		l.ship(20_000, instances)

@@ -88,6 +88,7 @@ func (s *Shard) Checkpoint() (index uint64, err error) {
 		defer s.mu.Unlock()
 		if err == nil && s.inMemory {
 			err = s.records.flush()
+			s.unwritten.Store(int64(s.records.changedSize))
 		}
 		return s.applied, err
 	}

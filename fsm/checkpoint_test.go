@@ -6,6 +6,9 @@ import (
 	"errors"
 	"io"
 	"math"
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -273,4 +276,52 @@ func TestASearchSeesWhatACheckpointWritesMeanwhile(t *testing.T) {
 	if list, _, more := s.List("default", "", "", "", 10); len(list) != 3 || more || store.afterScan != nil {
 		t.Errorf("found %d instances", len(list))
 	}
+}
+
+// While entries are applied, checkpoints are written and readers search. Every instance is in one state at a time, so each
+// complete look at the shard must find each exactly once.
+func TestConcurrentCheckpointsAndReads(t *testing.T) {
+	const instances = 30
+	l, _ := newShardLog(t)
+	s := mustOpen(t, kv.NewMemory(), 5000)
+	l.m = s
+	def := order()
+	withDeadlines(def, 2)
+	l.do(installCommand(orderKey, inline(t, content(def)), learning, 1))
+	for i := range instances {
+		l.do(initCommand(Key{"default", numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	}
+	found := func(list []Candidate, _ any, _ bool) int { return len(list) }
+	var readers sync.WaitGroup
+	var done atomic.Bool
+	for name, count := range map[string]func() int{
+		"checkpoint": func() int { _, err := s.Checkpoint(); return instances * int(flagIf(err == nil, 1)) },
+		"hash":       func() int { _, _, err := s.StateHash(); return instances * int(flagIf(err == nil, 1)) },
+		"by id":      func() int { return found(s.Scan("default", "order", "", "", 100)) },
+		"by time":    func() int { return found(s.Latest("default", "", "", Only{}, Place{}, 100)) },
+		"deadlines":  func() int { due, _ := s.Due(base.Add(20*time.Hour), 100); return len(due) },
+		"counts": func() (n int) {
+			for _, c := range s.CountStates("default", "") {
+				n += c.Instances
+			}
+			return n
+		},
+	} {
+		readers.Go(func() {
+			for last := false; !last; runtime.Gosched() {
+				last = done.Load()
+				if n := count(); n != instances {
+					t.Errorf("%s: %d of %d instances (%v)", name, n, instances, s.Err())
+					return
+				}
+			}
+		})
+	}
+	for i := range 150 {
+		l.now = l.now.Add(time.Millisecond)
+		l.do(stepCommand(Key{"default", numbered("k", i*7%instances)}, "go", numbered("state-", i%4), &statev1.Step{}))
+		runtime.Gosched()
+	}
+	done.Store(true)
+	readers.Wait()
 }

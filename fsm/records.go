@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"slices"
-	"time"
 
 	"github.com/spexio/spex/internal/kv"
 	"github.com/spexio/spex/internal/rules"
@@ -11,18 +10,6 @@ import (
 // The records of a shard are in a kv.Store, behind the write-back cache of this file. A record that has changed stays in the
 // cache until a checkpoint has written it (records_write.go), and every reader prefers it to what the store and its indexes
 // say. So the cache decides no result, and a step changes no index.
-
-const (
-	// maxOpen is how many short records a shard keeps open between two log entries. The records that were used last stay open, so
-	// that a busy instance is not packed and unpacked for each of its steps.
-	maxOpen = 1024
-	// A record is long if it takes more than longBytes when it is open. It is dear to unpack, so it stays open while there is room, and
-	// makes room only after longIdle without use.
-	longBytes = 16 << 10
-	longIdle  = int64(10 * time.Second)
-	// cachedBytes is about the memory of a cached identifier besides its record.
-	cachedBytes = 360
-)
 
 // bounds limit the memory and the work for the indexes. They change no result. Tests lower them.
 type bounds struct {
@@ -276,99 +263,6 @@ func (rs *records) settle(c *cached, p *specState) {
 		rs.close(c) // the open record may share its memory with the instance that it had
 	}
 	rs.weigh(c)
-}
-
-// weigh brings the sums of memory up to date.
-func (rs *records) weigh(c *cached) {
-	size, openSize := len(c.packed), 0
-	if c.open != nil {
-		size, openSize = c.open.sizes()
-	}
-	size += cachedBytes + len(c.key.ID)
-	if c.changed {
-		rs.changedSize += size - c.size
-	}
-	rs.size, rs.openSize = rs.size+size-c.size, rs.openSize+openSize-c.openSize
-	c.size, c.openSize = size, openSize
-}
-
-// sizes estimates the memory of a record when it is packed, and what it takes in addition while it is open.
-func (r *record) sizes() (packed, open int) {
-	packed, open = 64+30*r.window.Len(), 400+160*r.window.Len()
-	if in := r.live; in != nil {
-		for _, m := range in.meta {
-			packed, open = packed+len(m.GetKey())+len(m.GetValue()), open+96
-		}
-		if n := in.history.len(); n > 0 {
-			// The last step stands for all, so that a step need not look at a long history.
-			last := in.history.at(in.seq)
-			each := len(last.t.Action) + len(last.t.To) + len(last.data) + len(last.judgement.GetExplanation())
-			packed, open = packed+n*(8+each), open+n*96
-		}
-	}
-	return packed, open
-}
-
-// packedForm returns the packed record, which is empty if there is none. The caller must hold the lock for writing.
-func (rs *records) packedForm(c *cached) string {
-	if c.packed == "" && c.open != nil {
-		c.packed = rs.pack(c.open)
-	}
-	return c.packed
-}
-
-func (rs *records) close(c *cached) {
-	rs.packedForm(c)
-	c.open = nil
-	rs.weigh(c)
-	rs.enqueue(c)
-}
-
-func (rs *records) enqueue(c *cached) {
-	if !c.queued && !c.changed && c.open == nil {
-		c.queued, rs.queued = true, append(rs.queued, c)
-	}
-}
-
-// shrink packs open records, and drops the oldest that the store has, until the limits hold. No log entry may be under way.
-func (rs *records) shrink() {
-	// If more are busy than fit, the newest give way. So some stay open, while in turns each would be packed before its next use.
-	for n := len(rs.opened) - 1; n >= 0 && rs.openSize > rs.openLimit; n-- {
-		c := rs.opened[n]
-		rs.opened[n], rs.opened = nil, rs.opened[:n]
-		if c.opened = false; c.open != nil {
-			rs.close(c)
-		}
-	}
-	for range 16 + 4*rs.fresh {
-		tight := rs.openSize > rs.openLimit/4*3
-		if !tight && len(rs.opened) <= maxOpen || len(rs.opened) == 0 {
-			break
-		}
-		switch c := shift(&rs.opened); {
-		case c.open == nil:
-			c.opened = false
-		case c.openSize <= longBytes && c.idle, tight && rs.now-c.usedAt > longIdle:
-			c.opened = false
-			rs.close(c)
-		default:
-			c.idle, rs.opened = true, append(rs.opened, c)
-		}
-	}
-	rs.fresh = 0
-	for len(rs.queued) > 0 && rs.size+rs.openSize > rs.limit {
-		c := shift(&rs.queued)
-		if c.queued = false; !c.changed && c.open == nil && rs.cache[c.key] == c {
-			delete(rs.cache, c.key)
-			rs.size -= c.size
-		}
-	}
-}
-
-func shift(list *[]*cached) *cached {
-	first := (*list)[0]
-	(*list)[0], *list = nil, (*list)[1:]
-	return first
 }
 
 // dropCache empties the cache. Changes that no checkpoint has written are lost.

@@ -107,8 +107,8 @@ func TestSnapshotForeign(t *testing.T) {
 	}
 }
 
-// TestPinnedSnapshot writes old views while entries are applied: a view does not change.
-func TestPinnedSnapshot(t *testing.T) {
+// TestConcurrentSnapshots writes old views while entries are applied: a view does not change.
+func TestConcurrentSnapshots(t *testing.T) {
 	l, s := busyShard(t)
 	var work sync.WaitGroup
 	defer work.Wait()

@@ -3,7 +3,6 @@ package fsm
 import (
 	"bytes"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -161,7 +160,7 @@ func TestBehindComparesTheBody(t *testing.T) {
 	l.do(ship)
 }
 
-// BenchmarkBadDeploy reports the memory of an idle order with a UUID, 200 B of metadata and eight steps, all but the
+// BenchmarkBadDeploy reports the bytes in the store, before compression, of an order with a UUID, 200 B of metadata and eight steps, all but the
 // first of which are allowed or forbidden.
 func BenchmarkBadDeploy(b *testing.B) {
 	const orders, steps = 20_000, 7
@@ -173,11 +172,7 @@ func BenchmarkBadDeploy(b *testing.B) {
 		b.Run(kind, func(b *testing.B) {
 			for b.Loop() {
 				l, s := newLookedUp(b, def)
-				var before uint64
-				for n := range 2 * orders {
-					if n == orders { // reports, deviations and open records have reached their limits
-						before = liveHeap()
-					}
+				for n := range orders {
 					l.now = l.now.Add(time.Millisecond)
 					key, meta := Key{"default", requestID(base, n)}, map[string]string{"note": strings.Repeat("x", 196)}
 					cmds := []*statev1.Command{initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: requestID(l.now, steps), Meta: meta})}
@@ -195,8 +190,12 @@ func BenchmarkBadDeploy(b *testing.B) {
 					}
 					l.entry(cmds...)
 				}
-				b.ReportMetric(float64(liveHeap()-before)/orders, "B/instance")
-				runtime.KeepAlive(s)
+				mustCheckpoint(b, s)
+				stored := 0
+				if err := s.Store().Scan([]byte{classKind}, []byte{0xff}, false, func(key, value []byte) bool { stored += len(key) + len(value); return true }); err != nil {
+					b.Fatal(err)
+				}
+				b.ReportMetric(float64(stored)/orders, "B/instance")
 			}
 		})
 	}
