@@ -13,34 +13,22 @@ import (
 
 // instanceCountsJSON is how many instances are in each state.
 type instanceCountsJSON struct {
-	// Namespace is the namespace.
-	Namespace string `json:"namespace"`
-	// Instances counts all instances, also those in states that the limit leaves out.
-	Instances uint64 `json:"instances"`
-	// OffModel counts those that have taken a step that the model does not have.
-	OffModel uint64 `json:"off_model"`
-	// Overdue counts those that are overdue now.
-	Overdue uint64 `json:"overdue"`
-	// States has the states with instances, the fullest first.
-	States []stateCountJSON `json:"states"`
-	// Truncated is set if more states have instances than the limit allows.
-	Truncated bool `json:"truncated"`
+	Namespace string           `json:"namespace"`
+	Instances uint64           `json:"instances"` // all instances, also those in states that `--limit` leaves out
+	OffModel  uint64           `json:"off_model"` // how many of them have left their model
+	Overdue   uint64           `json:"overdue"`   // how many of them are overdue now
+	States    []stateCountJSON `json:"states"`    // the states that have instances, the fullest first
+	Truncated bool             `json:"truncated"` // more states have instances than `--limit` allows
 }
 
 // stateCountJSON counts the instances of one version of a specification in one state.
 type stateCountJSON struct {
-	// Spec is the name of the specification.
-	Spec string `json:"spec"`
-	// SpecVersion is its version.
-	SpecVersion uint64 `json:"spec_version"`
-	// State is null for the states for whose names a shard had no room.
-	State *string `json:"state"`
-	// Instances counts the instances.
-	Instances uint64 `json:"instances"`
-	// OffModel counts those that have taken a step that the model does not have.
-	OffModel uint64 `json:"off_model"`
-	// Overdue counts those that are overdue now.
-	Overdue uint64 `json:"overdue"`
+	Spec        string  `json:"spec"`
+	SpecVersion uint64  `json:"spec_version"`
+	State       *string `json:"state"`     // its name; null for the sum of the states for whose names a shard had no room
+	Instances   uint64  `json:"instances"` // the instances in it
+	OffModel    uint64  `json:"off_model"` // how many of them have left their model
+	Overdue     uint64  `json:"overdue"`   // how many of them are overdue now
 }
 
 func newInstanceCountCommand(a *cli.App) *cobra.Command {
@@ -68,7 +56,7 @@ left their model or are overdue. The cluster keeps these numbers: it reads no in
 					return err
 				}
 				if out.Truncated {
-					a.Notef("Only the %d fullest states are shown: raise --limit, or give --spec.", len(out.States))
+					a.Notef("More states have instances than are shown: raise --limit, or give --spec.")
 				}
 				return incomplete(partial)
 			})
