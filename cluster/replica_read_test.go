@@ -1,8 +1,12 @@
 package cluster
 
 import (
+	"errors"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/kv"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -16,6 +20,31 @@ type leadingGroup struct{ group }
 
 func (leadingGroup) Leading() (uint64, bool) { return 1, true }
 
+// shardWithAnInstance returns a shard that has one instance in its store, and none in its cache.
+func shardWithAnInstance(t *testing.T) *fsm.Shard {
+	store := kv.NewMemory()
+	machine, opened := fsm.OpenShard(store, 0)
+	payload, _, packed := fsm.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
+		Name: "loop", InitialState: "s", Transitions: []*typesv1.Transition{{From: "s", Action: "a", To: "s"}},
+	}})
+	entry, encoded := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: 1, Commands: []*statev1.Command{
+		{Kind: &statev1.Command_InstallSpecification{InstallSpecification: &statev1.InstallSpecification{
+			Spec: &statev1.SpecKey{Namespace: "default", Name: "loop", Version: 1}, Payload: payload, Mode: typesv1.ModelMode_MODEL_MODE_LEARNING, ModeRevision: 1,
+		}}},
+		api.InitCommand(&spexv1.InitInstanceRequest{Namespace: "default", Id: "o-2", Spec: "loop"}, 1, ""),
+	}})
+	if err := errors.Join(opened, packed, encoded); err != nil {
+		t.Fatal(err)
+	}
+	_, applied := machine.Apply(1, entry)
+	_, written := machine.Checkpoint()
+	machine, opened = fsm.OpenShard(store, 0)
+	if err := errors.Join(applied, written, opened); err != nil {
+		t.Fatal(err)
+	}
+	return machine
+}
+
 // TestAStaleReadLeavesAReplicaThatCannotRead: it goes to another one, and fails if there is none.
 func TestAStaleReadLeavesAReplicaThatCannotRead(t *testing.T) {
 	elsewhere := &spexv1.GetInstanceResponse{Instance: &spexv1.Instance{Id: "o-1"}}
@@ -27,17 +56,13 @@ func TestAStaleReadLeavesAReplicaThatCannotRead(t *testing.T) {
 		n := newNode(NodeConfig{Self: &statev1.Node{Id: "a"}, Peers: peers, groups: reachGroups{}})
 		defer n.stop()
 		formCatalog(t, n, tc.replicas...)
-		store := kv.NewMemory()
-		machine, err := fsm.OpenShard(store, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		machine := shardWithAnInstance(t)
 		n.replicas[1] = &replica{id: 1, node: n, machine: machine, group: leadingGroup{}}
 		req := &spexv1.GetInstanceRequest{Namespace: "default", Id: "o-1", Consistency: spexv1.Consistency_CONSISTENCY_STALE}
 		if _, err := n.GetInstance(t.Context(), req); fsm.ReasonOf(err) != typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND {
 			t.Fatalf("while its own replica can read: %v", err)
 		}
-		if err := store.Close(); err != nil {
+		if err := machine.Store().Close(); err != nil {
 			t.Fatal(err)
 		}
 		if resp, err := n.GetInstance(t.Context(), req); fsm.ReasonOf(err) != tc.want || err == nil && resp != elsewhere {

@@ -24,11 +24,11 @@ function path(points) {
   return `M${points[0]} ${points[1]}C${[...points.slice(2, -4), cx - dx, cy - dy, x - dx, y - dy].join(' ')}`;
 }
 
-// badge draws a text on the upper right corner of a state, or a tally on the upper left one, as far as the picture has room there.
+// badge draws a text on the upper right corner of a state, or a tally on the lower left one, as far as the picture has room there.
 function badge(g, { state, text, label = text, href, tally }) {
   const s = g.states.find(one => one.name === state);
   if (!s) return null;
-  const width = 7.5 * text.length + 14, y = Math.max(0, s.y - s.height / 2 - (tally ? 12 : 17));
+  const width = 7.5 * text.length + 14, y = tally ? s.y + s.height / 2 - 6 : Math.max(0, s.y - s.height / 2 - 17);
   const x = tally ? Math.max(0, s.x - s.width / 2 + 12 - width) : Math.min(s.x + s.width / 2 - 16, g.width - width);
   const said = `${label} in ${visible(state)}`;
   return svg(tally ? 'a.tally' : 'a.badge', { href, 'data-key': tally ? ` ${state}` : state, 'aria-label': said }, svg('title', null, said),
