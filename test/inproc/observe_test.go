@@ -81,11 +81,12 @@ func testObservationsInBatches(t *testing.T) {
 	}
 }
 
-// Positions outlive their instances and tombstones, in a cluster with other shards too.
+// Positions outlive their instances and tombstones, through a split, and in a cluster with other shards too.
 func TestPositionsSurviveARestore(t *testing.T) { inBubble(t, testPositionsSurviveARestore) }
 
 func testPositionsSurviveARestore(t *testing.T) {
-	cl, window := Start(t, Options{Nodes: 1, Shards: 2, Replicas: 1}).Client(), fsm.MinRequestWindow
+	old := Start(t, Options{Nodes: 1, Shards: 1, Replicas: 1})
+	cl, window := old.Client(), fsm.MinRequestWindow
 	if _, err := cl.ChangeSettings(testContext(t), client.SettingsChange{RequestWindow: &window}); err != nil {
 		t.Fatal(err)
 	}
@@ -108,6 +109,7 @@ func testPositionsSurviveARestore(t *testing.T) {
 	write("old-")
 	time.Sleep(window + time.Second)
 	write("new-")
+	old.Split(t, 2)
 	dir := backup.Dir(t.TempDir())
 	m, err := backup.Create(testContext(t), cl, dir, time.Now, silent)
 	if err != nil {
