@@ -143,15 +143,17 @@ func runWatched(cmd *exec.Cmd) (peak float64, err error) {
 	}
 }
 
-// diskUsed returns the bytes that the data directory takes, logs included.
-func (n *node) diskUsed() (total float64, err error) {
+// diskUsed returns the bytes that the data directory takes, and those of the stores of instances in it.
+func (n *node) diskUsed() (all, stores float64, err error) {
 	err = eachFile(n.dataDir(), func(path string) error {
 		var info unix.Stat_t
 		err := unix.Stat(path, &info)
-		total += float64(info.Blocks) * 512
+		if all += float64(info.Blocks) * 512; strings.Contains(strings.TrimPrefix(path, n.dir), "/state/") {
+			stores += float64(info.Blocks) * 512
+		}
 		return err
 	})
-	return total, err
+	return all, stores, err
 }
 
 // forgetFiles takes the server's files out of the page cache, as if they were far larger than the machine's memory.

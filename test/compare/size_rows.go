@@ -43,7 +43,8 @@ func (b *sizeRun) cold(ctx context.Context, n *node) error {
 // consoleCalls returns what console/assets/pages/instances.js asks for the instances in a state: the list comes first.
 func consoleCalls(state string) []string {
 	return []string{
-		"instances?page_size=50&order=INSTANCE_ORDER_UPDATED&where=state+%3D%3D+%22" + state + "%22",
+		"instances?state=" + state + "&page_size=50&order=INSTANCE_ORDER_UPDATED&paged=true",
+		"instances:count",
 		"specifications?page_size=12&order=SPECIFICATION_ORDER_APPLIED",
 	}
 }
@@ -94,9 +95,10 @@ func (b *sizeRun) disk(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	used, err := n.diskUsed()
+	used, stores, err := n.diskUsed()
 	if err == nil {
 		b.note(n, diskEach, used/float64(instances))
+		b.note(n, storeEach, stores/float64(instances))
 		b.note(n, diskAll, used/float64(instances)*float64(n.orders)/1e9)
 	}
 	return err

@@ -21,6 +21,7 @@ var (
 	resident         = &figure{title: "resident memory at its peak, MiB", target: "1,536 at 10 million"}
 	limitedResident  = &figure{title: "the same with `--memory-limit " + smallLimit + "`", target: "256 at 1 million"}
 	diskEach         = &figure{title: "disk for an order, bytes", target: "900"}
+	storeEach        = &figure{title: "… without the logs and the reserve"}
 	diskAll          = &figure{title: "disk for all, GB", proportional: true}
 	restartTime      = &figure{title: "restart after SIGKILL under load, s of processor time", target: "5"}
 	activeStep       = &figure{title: "a step of an active order, µs of processor time"}
@@ -34,6 +35,11 @@ var (
 	commandResident  = &figure{title: "resident memory of these commands, MiB"}
 	restoredResident = &figure{title: "resident memory of the restored server, MiB"}
 )
+
+var sizeFigures = []*figure{
+	resident, limitedResident, diskEach, storeEach, diskAll, restartTime, activeStep, activeRatio, coldStep, coldRatio, listTime,
+	backupTime, verifyTime, restoreTime, commandResident, restoredResident,
+}
 
 // sizeCell is a place in the table. The other build has 0 orders.
 type sizeCell struct {
@@ -83,10 +89,7 @@ func (r sizeResults) table(sizes []int) string {
 		head = append(head, thousands(float64(size)))
 	}
 	lines := [][]string{append(head, thousands(aYear)+", on paper")}
-	for _, f := range []*figure{
-		resident, limitedResident, diskEach, diskAll, restartTime, activeStep, activeRatio, coldStep, coldRatio, listTime,
-		backupTime, verifyTime, restoreTime, commandResident, restoredResident,
-	} {
+	for _, f := range sizeFigures {
 		line, measured := []string{f.title, f.target}, false
 		for _, size := range sizes {
 			values := r.values(f, size)

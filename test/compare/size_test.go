@@ -3,10 +3,15 @@
 package main
 
 import (
+	"errors"
+	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/uuid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 func TestOrdersAreAsTheTableSays(t *testing.T) {
@@ -53,5 +58,29 @@ func TestTableOfSizes(t *testing.T) {
 `
 	if got := found.table([]int{small, large}); got != want {
 		t.Errorf("table\n%s\nwant\n%s", got, want)
+	}
+}
+
+// The whole table, of a tiny server.
+func TestSizesAreMeasured(t *testing.T) {
+	long.Only(t)
+	runtime.LockOSThread() // see main
+	defer runtime.UnlockOSThread()
+	o := options{orders: "2000", load: inFlight, turns: 1, rows: strings.Join(sizeRowNames(), ","), dir: t.TempDir(), besideFlags: "--shards 2"}
+	b, err := newSizeRun(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	systems, err := prepare(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(b.run(t.Context(), systems), errors.Join(b.failures...)); err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range sizeFigures {
+		if values := b.found.values(f, 2000); len(values) != 1 || !(values[0] > 0) {
+			t.Errorf("%s: %v", f.title, values)
+		}
 	}
 }
