@@ -89,6 +89,9 @@ func cutDecimal(s string) (whole, fraction, rest string) {
 
 // parseNumber reads a decimal such as -12.50 or 1e3. It never rounds.
 func parseNumber(s string) (n number, ok bool) {
+	if n, ok := parseAmount(s); ok {
+		return n, true
+	}
 	s, negative := cutSign(s)
 	whole, fraction, rest := cutDecimal(s)
 	var exponent int64
@@ -102,6 +105,24 @@ func parseNumber(s string) (n number, ok bool) {
 		n = n.negated()
 	}
 	return n, ok
+}
+
+// parseAmount is parseNumber for the usual case: at most 18 digits, with neither sign nor exponent.
+func parseAmount(s string) (n number, ok bool) {
+	if s == "" || len(s) > fractionDigits || s[0] == '.' {
+		return n, false
+	}
+	decimals := -1
+	for i := range len(s) {
+		if digit := s[i] - '0'; digit <= 9 {
+			n.lo = 10*n.lo + uint64(digit)
+		} else if s[i] == '.' && decimals < 0 {
+			decimals = len(s) - 1 - i
+		} else {
+			return n, false
+		}
+	}
+	return n.times(powersOfTen[fractionDigits-max(decimals, 0)]), true
 }
 
 // scaled returns whole.fraction times 10^shift, if that is an integer that fits.
