@@ -57,6 +57,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 	}
 	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(contentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
 	batch.Pairs = slices.Insert(batch.Pairs, at, c.pair())
+	batch.Pairs[at].Removed = true // its earlier values name instances
 	if err := rs.store.Write(batch); err != nil {
 		return true, fmt.Errorf("delete the instances of other shards: %w", err)
 	}

@@ -27,6 +27,8 @@ type database struct {
 	// discard says that the files go with the last user.
 	discard atomic.Bool
 	bytes   atomic.Int64
+	// failing says that a failure in the background was logged, and no compaction has succeeded since.
+	failing atomic.Bool
 	// background keeps what follows a compaction apart from opening and closing.
 	background gate
 	ready      chan struct{}
@@ -45,6 +47,10 @@ type database struct {
 
 // openDatabase opens a generation, or creates it.
 func (sh *Shared) openDatabase(h *health, name string, create bool) (*database, error) {
+	if !sh.gate.enter() {
+		return nil, kv.ErrClosed
+	}
+	defer sh.gate.leave()
 	d := &database{
 		health: h, shared: sh, name: name, path: sh.fs.PathJoin(h.dir, name),
 		ready: make(chan struct{}), compacted: make(chan struct{}),
@@ -80,7 +86,7 @@ func (d *database) start(create bool) error {
 			}
 		}
 	}
-	files := &guardedFS{FS: d.shared.fs, health: d.health, dir: d.path}
+	files := &guardedFS{FS: d.shared.fs, health: d.health, dir: d.path, spare: d.shared.spare}
 	if !create {
 		if err := files.checkManifest(names); err != nil {
 			return err
@@ -147,7 +153,10 @@ func (d *database) compactionEnd(info pebble.CompactionInfo) {
 	d.mu.Unlock()
 	if info.Err != nil {
 		d.turn.backOff()
-	} else if !strings.HasSuffix(info.Reason, "move") {
+		return
+	}
+	d.failing.Store(false)
+	if !strings.HasSuffix(info.Reason, "move") {
 		for _, table := range info.Output.Tables {
 			d.shared.compacted.Add(int64(table.Size))
 		}
@@ -174,7 +183,9 @@ func (d *database) backgroundError(err error) {
 		return
 	}
 	if d.Err() == nil {
-		d.shared.log.Error("background work of the store of instances failed", "error", d.judge(err))
+		if judged := d.judge(err); !d.failing.Swap(true) || d.Err() != nil {
+			d.shared.log.Error("background work of the store of instances failed", "error", judged)
+		}
 	}
 	if d.Err() != nil {
 		d.turn.stop()

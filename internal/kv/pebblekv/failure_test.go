@@ -223,15 +223,21 @@ func TestFailedSyncOfTheManifestIsDamageUntilTheNextOpen(t *testing.T) {
 }
 
 func TestWritesWaitForCompactions(t *testing.T) {
-	for _, end := range []string{"room", "close", "full disk"} {
+	for _, end := range []string{"room", "close", "full disk", "nothing to spare"} {
 		synctest.Test(t, func(t *testing.T) {
 			var full atomic.Bool
 			sh := share(t, hooked(vfs.NewMem(), func(op errorfs.Op) error {
-				if full.Load() && op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, tableSuffix) {
+				if full.Load() && end == "full disk" && op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, tableSuffix) {
 					return syscall.ENOSPC
 				}
 				return nil
 			}))
+			sh.spare = func() uint64 {
+				if full.Load() && end == "nothing to spare" {
+					return 1 << 20
+				}
+				return 1 << 30
+			}
 			// Other stores have all the places.
 			others := &turn{scheduler: sh.compactions, running: 1}
 			sh.compactions.free = 0
@@ -257,7 +263,7 @@ func TestWritesWaitForCompactions(t *testing.T) {
 				if err := <-done; !errors.Is(err, kv.ErrClosed) {
 					t.Fatal(err)
 				}
-			case "full disk":
+			case "full disk", "nothing to spare":
 				full.Store(true)
 				others.release()
 				if err := <-done; !errors.Is(err, syscall.ENOSPC) || s.Err() != nil {

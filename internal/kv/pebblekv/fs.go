@@ -3,6 +3,7 @@ package pebblekv
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,7 +31,8 @@ const (
 type guardedFS struct {
 	vfs.FS
 	*health
-	dir string
+	dir   string
+	spare func() uint64
 	// opened is false during pebble.Open, which can fail cleanly.
 	opened atomic.Bool
 	// creating is true while pebble.Open makes a new database. It goes through all formats then, each with a marker file
@@ -99,7 +101,7 @@ func (g *guardedFS) Create(name string, category vfs.DiskWriteCategory) (f vfs.F
 	case manifest:
 		return &manifestFile{File: f, fs: g, name: g.PathBase(name)}, nil
 	case strings.HasSuffix(name, tableSuffix):
-		return newTableFile(f, g.health), nil
+		return newTableFile(f, g.health, g.spare), nil
 	}
 	return f, nil
 }
@@ -159,19 +161,31 @@ type tableFile struct {
 	vfs.File
 	*health
 	buffer *bufio.Writer
+	// spare is Options.Spare, and allowed is what may be written before it is asked again.
+	spare   func() uint64
+	allowed int
 }
+
+// spareStep is how much a compaction writes between two looks at the free space. It leaves spareMargin for the others.
+const spareStep, spareMargin = 1 << 20, 4 << 20
 
 var tableBuffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 128<<10) }}
 
-func newTableFile(f vfs.File, h *health) *tableFile {
+func newTableFile(f vfs.File, h *health, spare func() uint64) *tableFile {
 	buffer := tableBuffers.Get().(*bufio.Writer)
 	buffer.Reset(f)
-	return &tableFile{f, h, buffer}
+	return &tableFile{File: f, health: h, buffer: buffer, spare: spare}
 }
 
 func (f *tableFile) Write(p []byte) (int, error) {
 	if f.open.Err() != nil {
 		return 0, kv.ErrClosed
+	}
+	if f.allowed -= len(p); f.allowed < 0 && f.spare != nil {
+		if f.spare() < spareMargin {
+			return 0, fmt.Errorf("a compaction must leave the rest of the disk to the logs: %w", syscall.ENOSPC)
+		}
+		f.allowed = spareStep
 	}
 	return f.buffer.Write(p)
 }

@@ -23,12 +23,14 @@ const (
 	purgeSliceBytes = 128 << 20
 	// purgePoll is the first pause between two looks at files that are to disappear.
 	purgePoll = 5 * time.Millisecond
-	levels    = 7
+	// purgePatience is how long a purge waits for them.
+	purgePatience = time.Minute
+	levels        = 7
 )
 
 // Purge returns when no file has anything of what was removed before the call: deleted keys with their values, and
-// earlier values of kv.Head and of keys that were written as kv.Pair.Removed. It waits for the views that may have them,
-// also of stores that this one has replaced. Reads and writes go on meanwhile.
+// earlier values of kv.Head and of keys that were written as kv.Pair.Removed. It fails if a view that may have them stays open
+// for a minute, also one of a store that this one has replaced. Reads and writes go on meanwhile.
 //
 // It rewrites the tables around each such key, or the whole kind if there are hundreds. What is finished is not
 // rewritten by the next call.
@@ -224,6 +226,8 @@ func (p purge) renewManifest(ctx context.Context) error {
 
 // awaitRemoval waits until the files of dir that match a pattern now are durably gone, except those that may stay.
 func (s *Store) awaitRemoval(ctx context.Context, dir, pattern string, mayStay func() ([]string, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, purgePatience)
+	defer cancel()
 	files := s.shared.fs
 	old, err := files.List(dir)
 	if errors.Is(err, fs.ErrNotExist) && s.db.Load() == nil {

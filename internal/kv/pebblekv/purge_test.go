@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -93,9 +92,7 @@ func TestPurgeWaitsForViews(t *testing.T) {
 			} else {
 				must(t, s.Write(content{"r1": "-"}.batch()))
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			if err := s.Purge(ctx); !errors.Is(err, context.DeadlineExceeded) || s.Err() != nil {
+			if err := s.Purge(t.Context()); !errors.Is(err, context.DeadlineExceeded) || s.Err() != nil {
 				t.Fatal(err, s.Err())
 			}
 			expect(t, v, content{"r1": secret})

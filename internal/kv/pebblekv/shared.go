@@ -41,6 +41,9 @@ type Options struct {
 	FS vfs.FS
 	// CacheBytes is the size of the block cache. Zero means 32 MiB.
 	CacheBytes int64
+	// Spare, if set, returns how many more bytes may be written to the disk. A compaction gives up before it has used them,
+	// and is tried again later.
+	Spare func() uint64
 	// Logger receives errors of background work. Nil discards them.
 	Logger *slog.Logger
 }
@@ -49,10 +52,12 @@ type Options struct {
 // compactions. It is safe for concurrent use.
 type Shared struct {
 	fs          vfs.FS
+	spare       func() uint64
 	log         *slog.Logger
 	cache       *pebble.Cache
 	files       *pebble.FileCache
 	compactions *scheduler
+	gate        gate
 
 	writes, written, compacted, waited atomic.Int64
 }
@@ -61,6 +66,7 @@ type Shared struct {
 func NewShared(o Options) *Shared {
 	return &Shared{
 		fs:          cmp.Or(o.FS, vfs.Default),
+		spare:       o.Spare,
 		log:         cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
 		cache:       pebble.NewCache(cmp.Or(o.CacheBytes, defaultCacheBytes)),
 		files:       pebble.NewFileCache(min(runtime.GOMAXPROCS(0), 8), openTables),
@@ -68,10 +74,12 @@ func NewShared(o Options) *Shared {
 	}
 }
 
-// Close frees the caches once the last store and view is closed. Call it once, and open no store afterwards.
+// Close frees the caches once the last store and view is closed. It may be repeated.
 func (sh *Shared) Close() {
-	sh.files.Unref()
-	sh.cache.Unref()
+	if sh.gate.close() {
+		sh.files.Unref()
+		sh.cache.Unref()
+	}
 }
 
 // Stats are the sums over all stores since NewShared.
@@ -88,8 +96,12 @@ type Stats struct {
 	Waited time.Duration
 }
 
-// Stats returns the present figures. It must not be called after Close.
+// Stats returns the present figures. They are zero after Close.
 func (sh *Shared) Stats() Stats {
+	if !sh.gate.enter() {
+		return Stats{}
+	}
+	defer sh.gate.leave()
 	m := sh.cache.Metrics()
 	return Stats{
 		CacheBytes: m.Size, CacheHits: m.Hits, CacheMisses: m.Misses,

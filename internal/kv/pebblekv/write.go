@@ -166,7 +166,7 @@ func (d *database) writeTable(path string, fill table) (size int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	w := sstable.NewWriter(objstorageprovider.NewFileWritable(newTableFile(f, d.health)), d.opts.MakeWriterOptions(0, d.pebble.TableFormat()))
+	w := sstable.NewWriter(objstorageprovider.NewFileWritable(newTableFile(f, d.health, nil)), d.opts.MakeWriterOptions(0, d.pebble.TableFormat()))
 	err = fill(w)
 	if err = errors.Join(err, w.Close()); err != nil {
 		return 0, err
