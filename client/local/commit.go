@@ -37,11 +37,16 @@ type answer struct {
 // entry of the log, and thus one sync to the disk.
 func (e *engine) loop() {
 	var next *job
-	for {
+	for damaged := e.damaged(); ; {
 		j := next
 		if next = nil; j == nil {
 			select {
 			case j = <-e.jobs:
+			case <-damaged:
+				if damaged = nil; e.failed == nil {
+					_ = e.fail(e.state.Err()) // later calls get the error
+				}
+				continue
 			case <-e.stop:
 				return
 			}
@@ -91,11 +96,13 @@ func (e *engine) commit(group []*job) {
 // apply logs commands as one entry and applies the entry; only the loop calls it. Without
 // sync, the entry is certain to be on disk only after the next entry with sync. A crash
 // before that may lose the entry. This does no harm: no caller waits for such an entry, and
-// the engine repeats the work after the crash.
+// the engine repeats the work after the crash. An entry for the shard needs sync, since a
+// checkpoint may have it at any moment.
 func (e *engine) apply(to target, sync bool, cmds ...*statev1.Command) ([]fsm.Result, error) {
 	if e.failed != nil {
 		return nil, e.failed
 	}
+	e.awaitRoom(e.stop)
 	entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: fsm.FeatureLevel, TimeUnixNano: e.opts.Now().UnixNano(), Commands: cmds})
 	if err != nil {
 		return nil, err
@@ -132,8 +139,11 @@ func (e *engine) fail(err error) error {
 func (e *engine) machine(to target) interface {
 	Apply(index uint64, data []byte) ([]fsm.Result, error)
 } {
-	if to == toCatalog {
+	switch {
+	case to == toCatalog:
 		return e.catalog
+	case e.state != nil:
+		return e.state
 	}
 	return e.shard
 }

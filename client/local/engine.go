@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/timers"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/signal"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -29,6 +30,8 @@ type engine struct {
 	storage storage
 	catalog *fsm.Catalog
 	shard   *fsm.Shard
+	// state keeps the shard on disk. It is nil without a directory.
+	state *diskstate.Machine
 
 	// jobs is unbuffered: the loop carries out every job that it receives.
 	jobs chan *job
@@ -73,29 +76,26 @@ type engine struct {
 
 func newEngine(ctx context.Context, opts Options, st storage) (*engine, error) {
 	e := &engine{
-		opts: opts, storage: st, catalog: fsm.NewCatalog(), shard: fsm.NewShard(),
+		opts: opts, storage: st, catalog: fsm.NewCatalog(), state: st.state(),
 		jobs: make(chan *job), stop: make(chan struct{}), stopped: make(chan struct{}), broken: make(chan struct{}),
 		snapshotting: make(chan struct{}, 1), cache: model.NewCache[api.ModelKey, uint64](model.CacheLimits{}),
 		judging: map[fsm.StepRef]bool{}, turns: map[fsm.SpecKey]chan struct{}{},
 	}
+	if e.state != nil {
+		e.shard = e.state.Shard()
+	} else {
+		e.shard = fsm.NewShard()
+	}
 	e.verdicts.Stop = e.stop
 	e.timers = e.newTimers()
 	e.reader = &api.Reader{ID: shardID, Machine: e.shard, Queries: &query.Cache{}, Now: e.clock}
-	last, err := st.load(e.restore, func(index uint64, to target, entry []byte) error {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		e.logBytes += int64(len(entry))
-		if to != toCatalog && to != toShard {
-			return fmt.Errorf("entry %d of the log is for the state machine %q, which this release does not have: use the release that wrote the entry", index, byte(to))
-		}
-		_, err := e.machine(to).Apply(index, entry)
-		return err
-	})
+	last, err := st.load(e.restore, func(index uint64, to target, entry []byte) error { return e.replay(ctx, index, to, entry) })
 	if err != nil {
 		return nil, err
 	}
-	e.index = last
+	if e.index = last; e.shard.Applied() > last {
+		return nil, fmt.Errorf("the log is damaged: it ends at entry %d, but the instances have entry %d", last, e.shard.Applied())
+	}
 	if e.identity, err = st.identity(); err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (e *engine) restore(to target, r io.Reader) error {
 	if to == toCatalog {
 		return e.catalog.Restore(r)
 	}
-	return e.shard.Restore(r)
+	return e.state.Restore(r)
 }
 
 // prepareMachines forms the catalog of a new directory, and completes what a killed
@@ -221,15 +221,12 @@ func (e *engine) maybeSnapshot() {
 		return
 	}
 	e.logBytes = 0
-	index := e.index
-	views := map[target]fsm.Snapshot{toCatalog: e.catalog.Snapshot(), toShard: e.shard.Snapshot()}
+	index, catalog, applied := e.index, e.catalog.Snapshot(), e.shard.Applied()
 	e.tasks.Go(func() {
 		defer func() { <-e.snapshotting }()
-		if err := e.storage.snapshot(index, views); err != nil {
+		defer catalog.Release()
+		if err := e.storage.snapshot(index, catalog, applied); err != nil {
 			e.opts.Logger.Error("could not write a snapshot; the manager keeps the log and tries again when it has grown further", "index", index, "error", err)
-		}
-		for _, v := range views {
-			v.Release()
 		}
 	})
 }

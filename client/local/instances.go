@@ -47,7 +47,7 @@ func (e *engine) beginInstance(ctx context.Context, asked fsm.SpecKey, command f
 			}
 		}
 		if err == nil {
-			return api.StepResponse(shardID, e.awaitVerdict(ctx, value.(*fsm.StepResult))), nil
+			return e.respond(ctx, value.(*fsm.StepResult))
 		}
 		behind := asked.Version == 0 && refused == "" && fsm.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND
 		if again || !behind {
@@ -73,7 +73,16 @@ func (e *engine) Transition(ctx context.Context, req *spexv1.TransitionRequest) 
 	if err != nil {
 		return nil, clientError(err)
 	}
-	return api.StepResponse(shardID, e.awaitVerdict(ctx, value.(*fsm.StepResult))), nil
+	return e.respond(ctx, value.(*fsm.StepResult))
+}
+
+// respond returns the response to a step, with its verdict if that comes in time.
+func (e *engine) respond(ctx context.Context, res *fsm.StepResult) (*spexv1.StepResponse, error) {
+	res = e.awaitVerdict(ctx, res)
+	if err := e.checkReads(nil); err != nil {
+		return nil, err
+	}
+	return api.StepResponse(shardID, res), nil
 }
 
 // DeleteInstance deletes an instance.
@@ -120,7 +129,10 @@ func (e *engine) GetInstance(_ context.Context, req *spexv1.GetInstanceRequest) 
 		return nil, clientError(err)
 	}
 	resp, err := e.reader.Instance(req, info)
-	return resp, clientError(err)
+	if err := e.checkReads(err); err != nil {
+		return nil, err
+	}
+	return resp, nil
 }
 
 // GetHistory reads a page of the steps of an instance.
@@ -133,7 +145,10 @@ func (e *engine) GetHistory(_ context.Context, req *spexv1.GetHistoryRequest) (*
 		return nil, clientError(err)
 	}
 	resp, err := e.reader.History(req, info, historyTokens{})
-	return resp, clientError(err)
+	if err := e.checkReads(err); err != nil {
+		return nil, err
+	}
+	return resp, nil
 }
 
 // ListInstances returns a page of the instances, in the order of their ids or of time.
@@ -157,8 +172,8 @@ func (e *engine) ListInstances(ctx context.Context, req *spexv1.ListInstancesReq
 	if errors.Is(err, query.ErrStopped) {
 		err = ctx.Err()
 	}
-	if err != nil {
-		return nil, clientError(err)
+	if err := e.checkReads(err); err != nil {
+		return nil, err
 	}
 	resp.NextPageToken = sealNext(kind, resp.NextPageToken)
 	return resp, nil

@@ -31,8 +31,8 @@ func (e *engine) DeleteMatching(ctx context.Context, req *spexv1.DeleteMatchingR
 		return nil, clientError(err)
 	}
 	resp, matched, err := e.reader.Matching(ctx, req, string(after), deletePage)
-	if err != nil {
-		return nil, clientError(err)
+	if err := e.checkReads(err); err != nil {
+		return nil, err
 	}
 	resp.NextPageToken = sealNext(deletionToken, resp.NextPageToken)
 	if req.DryRun {

@@ -1,6 +1,8 @@
 package local
 
 import (
+	"bytes"
+	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -16,6 +18,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/kv/pebblekv"
 )
 
 // pebbleFormat is the format of the files. Pebble converts a store to it on opening, permanently. So it must
@@ -38,9 +42,12 @@ type storage interface {
 	// load passes the newest snapshot to restore, if there is one, and the entries after
 	// it to replay, in order. It returns the index of the last entry.
 	load(restore func(to target, r io.Reader) error, replay func(index uint64, to target, entry []byte) error) (last uint64, err error)
-	// snapshot stores the views as a snapshot, which replaces the log up to index. It may
-	// run concurrently with append.
-	snapshot(index uint64, views map[target]fsm.Snapshot) error
+	// snapshot stores a view of the catalog and a checkpoint of the shard, which replace the
+	// log up to index. The shard's last entry up to there has the index applied. It may run
+	// concurrently with append.
+	snapshot(index uint64, catalog fsm.Snapshot, applied uint64) error
+	// state returns the shard on disk, at its last checkpoint, or nil if there is no disk.
+	state() *diskstate.Machine
 	// identity returns the identity of the stored state, which never changes.
 	identity() (identity, error)
 	close() error
@@ -62,9 +69,10 @@ func (memory) append(uint64, target, []byte, bool) error { return nil }
 func (memory) load(func(target, io.Reader) error, func(uint64, target, []byte) error) (uint64, error) {
 	return 0, nil
 }
-func (memory) snapshot(uint64, map[target]fsm.Snapshot) error { return nil }
-func (memory) identity() (identity, error)                    { return newIdentity(), nil }
-func (memory) close() error                                   { return nil }
+func (memory) snapshot(uint64, fsm.Snapshot, uint64) error { return nil }
+func (memory) state() *diskstate.Machine                   { return nil }
+func (memory) identity() (identity, error)                 { return newIdentity(), nil }
+func (memory) close() error                                { return nil }
 
 // The first byte of a key states what the value is. 'v' is the format. 'i' is the
 // identity, which a directory of an earlier build gets when it is opened. 'l', with an
@@ -72,8 +80,10 @@ func (memory) close() error                                   { return nil }
 // index, a target and a number, is a chunk of a snapshot. Pebble frames and checksums what
 // it stores.
 const (
-	formatVersion = 1
-	snapshotChunk = 1 << 20
+	// In format 1, a snapshot has the whole shard. In format 2, it has a marker for the state in
+	// stateDir. A directory goes to format 2 with its next snapshot.
+	firstFormat, formatVersion = 1, 2
+	snapshotChunk              = 1 << 20
 	// marker is the name of the file that marks a directory as that of an in-process manager.
 	// A new directory gets the file before Pebble creates the store in it. A directory of an
 	// earlier build gets the file when it is next opened.
@@ -82,10 +92,12 @@ const (
 
 var errForeign = errors.New("the directory is neither empty nor that of an in-process Spex manager: give an empty one")
 
-// disk keeps everything in one Pebble store.
+// disk keeps the log and the snapshots in one Pebble store, and the shard in another.
 type disk struct {
-	db   *pebble.DB
-	lock *pebble.Lock
+	shard  *diskstate.Machine
+	stores *pebblekv.Shared
+	db     *pebble.DB
+	lock   *pebble.Lock
 	// broken is set once Pebble has failed fatally. Its locks are then in an unknown
 	// state, and closing it could wait forever.
 	broken atomic.Bool
@@ -103,7 +115,7 @@ func openDisk(dir string, log *slog.Logger) (_ *disk, err error) {
 	if d.lock, err = pebble.LockDirectory(dir, vfs.Default); err != nil {
 		return nil, fmt.Errorf("another process may have the directory open: %w", err)
 	}
-	cache := pebble.NewCache(8 << 20)
+	cache := pebble.NewCache(2 << 20) // the log is read only by Open
 	defer cache.Unref()
 	opts := pebble.Options{Cache: cache, FormatMajorVersion: pebbleFormat, MemTableSize: 8 << 20, Logger: logger{log}, Lock: d.lock}
 	if !marked {
@@ -119,8 +131,11 @@ func openDisk(dir string, log *slog.Logger) (_ *disk, err error) {
 	switch {
 	case err == nil && v == nil:
 		err = d.db.Set([]byte{'v'}, []byte{formatVersion}, pebble.Sync)
-	case err == nil && (len(v) != 1 || v[0] != formatVersion):
-		err = fmt.Errorf("the directory has the format %v, but this release reads only %d: use the release that wrote the directory", v, formatVersion)
+	case err == nil && (len(v) != 1 || v[0] < firstFormat || v[0] > formatVersion):
+		err = fmt.Errorf("the directory has the format %v, but this release reads only those up to %d: use the release that wrote the directory", v, formatVersion)
+	}
+	if err == nil {
+		err = d.openState(dir, log)
 	}
 	if err != nil {
 		return nil, errors.Join(err, d.close())
@@ -297,11 +312,14 @@ func (w *snapshotWriter) store(chunk []byte) error {
 	return w.d.db.Set(snapshotKey(w.index, w.to, w.next-1), chunk, pebble.NoSync)
 }
 
-func (d *disk) snapshot(index uint64, views map[target]fsm.Snapshot) (err error) {
+func (d *disk) snapshot(index uint64, catalog fsm.Snapshot, applied uint64) (err error) {
 	defer d.recover(&err)
-	for _, to := range []target{toCatalog, toShard} {
+	if err := d.shard.Checkpoint(context.Background()); err != nil {
+		return err
+	}
+	for to, content := range map[target]io.WriterTo{toCatalog: catalog, toShard: bytes.NewReader(diskstate.Marker(applied))} {
 		w := &snapshotWriter{d: d, index: index, to: to}
-		if _, err := views[to].WriteTo(w); err != nil {
+		if _, err := content.WriteTo(w); err != nil {
 			return err
 		}
 		if err := w.store(w.buf); err != nil {
@@ -312,6 +330,7 @@ func (d *disk) snapshot(index uint64, views map[target]fsm.Snapshot) (err error)
 	// all its chunks are.
 	b := d.db.NewBatch()
 	err = errors.Join(
+		b.Set([]byte{'v'}, []byte{formatVersion}, nil),
 		b.Set([]byte{'m'}, binary.BigEndian.AppendUint64(nil, index), nil),
 		b.DeleteRange(logKey(0), logKey(index+1), nil),
 		b.DeleteRange(snapshotKey(0, 0, 0), snapshotKey(index, 0, 0), nil),
@@ -340,10 +359,10 @@ func (d *disk) identity() (id identity, err error) {
 
 func (d *disk) close() (err error) {
 	defer d.recover(&err)
-	if d.broken.Load() {
-		return nil
+	if err = d.closeState(); d.broken.Load() {
+		return err
 	}
-	return errors.Join(d.db.Close(), d.lock.Close())
+	return errors.Join(err, d.db.Close(), d.lock.Close())
 }
 
 // logger passes on Pebble's log lines. Only errors matter, so all other lines get the level

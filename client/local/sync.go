@@ -44,7 +44,7 @@ func (e *engine) handOver() (bool, error) {
 	if _, err := e.apply(toCatalog, false, &statev1.Command{Principal: principal, Kind: &statev1.Command_ReportShard{ReportShard: &statev1.ReportShard{Shard: shardID, Items: items}}}); err != nil {
 		return false, err
 	}
-	_, err := e.apply(toShard, false, &statev1.Command{Principal: principal, Kind: &statev1.Command_AcknowledgeOutbox{AcknowledgeOutbox: &statev1.AcknowledgeOutbox{Through: items[len(items)-1].GetId()}}})
+	_, err := e.apply(toShard, true, &statev1.Command{Principal: principal, Kind: &statev1.Command_AcknowledgeOutbox{AcknowledgeOutbox: &statev1.AcknowledgeOutbox{Through: items[len(items)-1].GetId()}}})
 	return true, err
 }
 

@@ -1,0 +1,103 @@
+package local
+
+import (
+	"archive/zip"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/diskstate"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The release b5c8301 has done two rounds of work, with snapshots in the first, and written what dump returned.
+func TestDirectoryOfARelease(t *testing.T) {
+	archive := must(zip.OpenReader("testdata/b5c8301.zip"))(t)
+	defer archive.Close()
+	top := t.TempDir()
+	check(t, os.CopyFS(top, archive))
+	want := string(must(os.ReadFile(filepath.Join(top, "dump.txt")))(t))
+	for round := range 3 {
+		m := open(t, Options{Dir: filepath.Join(top, "data"), SnapshotBytes: int64(round) * 4096})
+		// Protobuf varies the spaces of its text from build to build.
+		if got := dump(t, m); strings.ReplaceAll(got, " ", "") != strings.ReplaceAll(want, " ", "") {
+			t.Fatalf("round %d:\n%s\nwant\n%s", round, got, want)
+		}
+		work(t, m, 2+round)
+		want = dump(t, m)
+		closed(t, m)
+	}
+}
+
+// filled returns a closed directory whose log is cut, with instances that take several blocks.
+func filled(t *testing.T) (dir string, ids []string) {
+	dir = t.TempDir()
+	m := open(t, Options{Dir: dir, SnapshotBytes: 30_000})
+	must(m.ApplySpecification(t.Context(), point("point")))(t)
+	for i := range 8 {
+		ids = append(ids, fmt.Sprint("i", i))
+		var note strings.Builder
+		for note.Len() < 6000 {
+			note.WriteString(timedIDs())
+		}
+		must(m.Init(t.Context(), "point", ids[i], client.WithMeta(map[string]string{"note": note.String()})))(t)
+	}
+	closed(t, m)
+	return dir, ids
+}
+
+func TestLostStateIsRefused(t *testing.T) {
+	dir, _ := filled(t)
+	check(t, os.RemoveAll(filepath.Join(dir, stateDir)))
+	if _, err := Open(t.Context(), Options{Dir: dir}); !errors.Is(err, diskstate.ErrDamaged) {
+		t.Fatal(err)
+	}
+}
+
+func TestDamageIsNeverNotFound(t *testing.T) {
+	dir, ids := filled(t)
+	for _, table := range must(filepath.Glob(filepath.Join(dir, stateDir, "*", "*", "*.sst")))(t) {
+		if data := must(os.ReadFile(table))(t); len(data) > 10_000 {
+			data[len(data)/2] ^= 1
+			check(t, os.WriteFile(table, data, 0o600))
+		}
+	}
+	m := open(t, Options{Dir: dir})
+	defer closed(t, m)
+	damaged := func(err error) bool {
+		var e *client.Error
+		return errors.As(err, &e) && e.Reason == typesv1.Reason_REASON_UNAVAILABLE && strings.Contains(err.Error(), "damaged")
+	}
+	hit := ""
+	for _, id := range ids {
+		if _, err := m.Get(t.Context(), id); damaged(err) && hit == "" {
+			hit = id
+		} else if err != nil && !damaged(err) {
+			t.Fatalf("%s: %v", id, err)
+		}
+	}
+	if hit == "" {
+		t.Fatal("no read met the damage")
+	}
+	if _, err := m.Init(t.Context(), "point", hit); !damaged(err) {
+		t.Errorf("beginning the instance again: %v", err)
+	}
+	var last error
+	for _, err := range m.List(t.Context(), client.ListFilter{}) {
+		last = err
+	}
+	if !damaged(last) {
+		t.Errorf("the list: %v", last)
+	}
+}
