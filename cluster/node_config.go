@@ -64,8 +64,8 @@ type NodeConfig struct {
 	Space diskspace.Config
 	// Memory configures how the node watches its memory.
 	Memory memwatch.Config
-	// RecordCacheBytes bounds the instances that each shard keeps in memory; 0 lets the node choose. For tests.
-	RecordCacheBytes int64
+	// InstanceCacheBytes is the memory for the instances of all shards; 0 lets the node choose by Memory.TotalBytes.
+	InstanceCacheBytes int64
 	// Notifier may be nil.
 	Notifier Notifier
 	// RouteBudget bounds how long a request looks for a leader before it fails

@@ -17,9 +17,9 @@ const (
 	// replicaBytes is the room that a disk must have for a new replica of an empty shard: its log
 	// grows to this size before it is cut.
 	replicaBytes = logBytes + shard.DefaultSnapshotBytes
-	// instanceBytes is a generous estimate of what an instance adds to a replica: its state in two
-	// snapshots, and its part of the log.
-	instanceBytes = 4 << 10
+	// instanceBytes is a generous estimate of what an instance adds to a replica: its state on disk, and
+	// the copy from which that is loaded.
+	instanceBytes = 2560
 	// fullPatience is how long a node may be without room for its shards before its replicas are
 	// replaced. Old snapshots and the work of an operator often make room sooner.
 	fullPatience = time.Minute

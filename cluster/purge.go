@@ -113,13 +113,13 @@ func (p *purger) purge(ctx context.Context) error {
 	var work sync.WaitGroup
 	for i, id := range ids {
 		if m := marks[id]; m.Index != 0 && m != before[id] {
-			work.Go(func() { errs[i] = p.cut(ctx, id, m) })
+			work.Go(func() { errs[i] = p.clean(ctx, id, m) })
 		}
 	}
 	work.Wait()
 	for i, id := range ids {
 		if errs[i] != nil {
-			marks[id], errs[i] = before[id], fmt.Errorf("cut the log of group %d: %w", id, errs[i])
+			marks[id], errs[i] = before[id], fmt.Errorf("clean the files of group %d: %w", id, errs[i])
 		}
 	}
 	if !maps.Equal(marks, before) {
@@ -136,9 +136,9 @@ func (p *purger) purge(ctx context.Context) error {
 	return cmp.Or(errs...)
 }
 
-func (p *purger) cut(ctx context.Context, id uint32, m replicaMark) error {
+func (p *purger) clean(ctx context.Context, id uint32, m replicaMark) error {
 	p.node.mu.Lock()
-	files := p.node.stores[id]
+	files, state := p.node.stores[id], p.node.machines[id]
 	p.node.mu.Unlock()
 	g, ok := m.group.(*shard.Group)
 	if !ok || files == nil {
@@ -147,7 +147,10 @@ func (p *purger) cut(ctx context.Context, id uint32, m replicaMark) error {
 	if err := g.CutLog(ctx, m.Index); err != nil {
 		return err
 	}
-	return files.Purge(m.Index)
+	if err := files.Purge(m.Index); err != nil || state == nil { // the catalog is in memory
+		return err
+	}
+	return state.Purge(ctx) // without a deadline: it may have to rewrite a large shard
 }
 
 // status returns the newest erasure of which all files are free.

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -14,9 +13,6 @@ import (
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
 )
-
-// defaultRecordCache is the cache of records that a shard begins with.
-const defaultRecordCache = 32 << 20
 
 // markerFileBytes is more than the file of a marker takes.
 const markerFileBytes = 4 << 10
@@ -35,7 +31,7 @@ func (r *replica) openState(cfg *shard.Config) error {
 		return err
 	}
 	r.state, err = diskstate.Open(diskstate.Options{
-		Stores: n.states, Dir: files.StateDir(), Owner: files.ReplicaID(), CacheBytes: cmp.Or(n.cfg.RecordCacheBytes, defaultRecordCache), Logger: r.log,
+		Stores: n.states, Dir: files.StateDir(), Owner: files.ReplicaID(), Budget: n.records, Logger: r.log,
 		After: r.divide,
 	})
 	if err != nil {

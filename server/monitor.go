@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/drillspec"
 	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -45,6 +46,7 @@ func (s *Server) listenForMonitors() error {
 			Workflows:      func() workflows.Reading { return s.Node().Workflows() },
 			Shards:         func() int { return s.Node().ShardCount() },
 			RestorePending: func() bool { return s.Node().CheckLoaded() != nil },
+			Storage:        func() diskstate.NodeStats { return s.Node().StorageStats() },
 			Holders:        func() []auth.Holder { return s.Node().Holders() },
 		}))
 	if s.cfg.Metrics == nil {

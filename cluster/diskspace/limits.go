@@ -2,6 +2,7 @@ package diskspace
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -58,6 +59,17 @@ func (c Config) measure() (store.Usage, error) {
 		return c.Measure()
 	}
 	return store.DiskUsage(c.Dir)
+}
+
+// Spare measures how many bytes may be written to the disk before the node stops its shards. It knows no limit if the
+// disk is not watched, cannot be measured, or is that of a test.
+func (c Config) Spare() uint64 {
+	if c.on() && c.Measure == nil {
+		if u, err := store.DiskUsage(c.Dir); err == nil {
+			return c.Limits.Spare(u.FreeBytes, u.TotalBytes)
+		}
+	}
+	return math.MaxUint64
 }
 
 func (c Config) period() time.Duration {

@@ -129,7 +129,7 @@ func (w *Watch) measure() {
 	case now == levelStop:
 		log.Error("the memory is nearly full: the shards of this node refuse new instances until there is room", "limit_percent", w.cfg.Limits.Stop)
 	case now == levelLow:
-		log.Warn("memory is low: delete instances, or give the node more memory, before its shards refuse new instances", "limit_percent", w.cfg.Limits.Low)
+		log.Warn("memory is low: give the node more memory, or a smaller --instance-cache, before its shards refuse new instances", "limit_percent", w.cfg.Limits.Low)
 	case was != typesv1.MemoryLevel_MEMORY_LEVEL_UNSPECIFIED:
 		log.Info("there is room in memory again")
 	}
@@ -203,6 +203,6 @@ func (w *Watch) refusal(members []string) (why string, steps bool) {
 	if steps {
 		what, others = "new data", "reads and deletions go on"
 	}
-	return fmt.Sprintf("it takes no %s: %s; %s; delete instances or give the node more memory, and it takes them again",
+	return fmt.Sprintf("it takes no %s: %s; %s; give the node more memory or a smaller --instance-cache, and it takes them again",
 		what, strings.Join(short, ", and "), others), steps
 }

@@ -16,11 +16,13 @@ const minMemoryLimit = 128 << 20
 // memoryOptions are the settings for the memory of a node.
 type memoryOptions struct {
 	limit  cli.ByteSize
+	cache  cli.ByteSize
 	limits memwatch.Limits
 }
 
 func (o *memoryOptions) flags(f *pflag.FlagSet) {
 	f.Var(&o.limit, "memory-limit", "`bytes` of memory that this node may use; 0: GOMEMLIMIT, else the limit of its container, else the memory of the machine")
+	f.Var(&o.cache, "instance-cache", "`bytes` of memory for instances that are in use; 0: a sixth of the memory, at most 512MiB")
 	limits := memwatch.DefaultLimits()
 	f.Float64Var(&o.limits.Low, "memory-low", limits.Low, "`percent` of the memory: with less free, the node warns; 0: never, and nothing is refused")
 	f.Float64Var(&o.limits.Stop, "memory-stop", limits.Stop, "`percent` of the memory: with less free, the shards of the node refuse new instances")
@@ -30,6 +32,9 @@ func (o *memoryOptions) validate() error {
 	if o.limit != 0 && o.limit < minMemoryLimit {
 		least := cli.ByteSize(minMemoryLimit)
 		return cli.Usagef("--memory-limit %s: use at least %s, or 0 to find the limit", &o.limit, &least)
+	}
+	if o.limit != 0 && o.cache > o.limit/3 {
+		return cli.Usagef("--instance-cache %s: use at most a third of --memory-limit %s", &o.cache, &o.limit)
 	}
 	if err := o.limits.Validate(); err != nil {
 		return cli.Usagef("--memory-low and --memory-stop: %v", err)
@@ -45,6 +50,9 @@ func (o *memoryOptions) watch(log *slog.Logger, nodes int) []memwatch.Config {
 	if limit.Bytes == 0 {
 		log.Warn("the memory limit is unknown: the node does not watch its memory. Set --memory-limit, or GOMEMLIMIT")
 		return out
+	}
+	if uint64(o.cache) > limit.Bytes/3 {
+		log.Warn("--instance-cache is more than a third of the memory: the node may run out of it", "instance_cache", o.cache.String(), "limit", limit.String())
 	}
 	var process *memwatch.Process
 	for i := range out {

@@ -28,6 +28,10 @@ func (m *Machine) full() bool { return m.shard.Unwritten() > m.cacheBytes.Load()
 // AwaitRoom waits while changed records fill the cache: that is how a slow or full disk slows the callers of a shard down.
 // It returns early when stop is closed, or the machine fails or closes. An entry may be applied all the same then.
 func (m *Machine) AwaitRoom(stop <-chan struct{}) {
+	if !m.full() {
+		return
+	}
+	defer func(began time.Time) { m.waited.Add(int64(time.Since(began))) }(time.Now())
 	for m.full() {
 		written := m.written.Changed()
 		m.filling.Set()
@@ -69,12 +73,16 @@ func (m *Machine) Sweep() { m.unswept.Set() }
 // writeLoop makes the writes that may take long, so that no caller has to wait for them beyond its own deadline.
 func (m *Machine) writeLoop() {
 	var retry, sweep <-chan time.Time
-	pause := firstRetry
+	pause, cacheBytes := firstRetry, m.opts.CacheBytes
 	for {
 		var asked chan error
 		select {
 		case asked = <-m.asks:
 		case <-m.filling:
+			if n := m.cacheBytes.Load(); n != cacheBytes {
+				cacheBytes = n
+				m.shard.SetCacheBytes(n)
+			}
 			if !m.checkpointDue() {
 				m.written.Fire() // the cache has grown, or Restore has emptied it
 				continue

@@ -41,6 +41,8 @@ type Options struct {
 	Owner string
 	// CacheBytes bounds the records in memory.
 	CacheBytes int64
+	// Budget, if set, decides CacheBytes while the machine is open.
+	Budget *Budget
 	// After, if set, is called after each applied entry and each Restore, on their goroutine. Its error is theirs.
 	After func(*Machine) error
 	// Logger may be nil.
@@ -55,6 +57,8 @@ type Machine struct {
 	// store is that of the shard. It is kept here too, so that Close needs no lock of a shard that hangs.
 	store      atomic.Pointer[pebblekv.Store]
 	cacheBytes atomic.Int64
+	// unweighed is the size of the entries that Budget has not weighed yet. waited is the time in AwaitRoom.
+	unweighed, waited atomic.Int64
 
 	// asks carries requests for a checkpoint, each with a channel for the result.
 	asks chan chan error
@@ -99,6 +103,7 @@ func Open(o Options) (*Machine, error) {
 	}
 	m.store.Store(store)
 	m.cacheBytes.Store(o.CacheBytes)
+	o.Budget.join(m)
 	m.Sweep()
 	m.tasks.Go(m.writeLoop)
 	m.tasks.Go(m.watchLoop)
@@ -129,20 +134,21 @@ func (m *Machine) Snapshot() fsm.Snapshot { return m.shard.Snapshot() }
 // Bytes returns how much of the disk the state takes.
 func (m *Machine) Bytes() int64 { return m.store.Load().Bytes() }
 
-// SetCacheBytes changes the bound of the records in memory.
+// SetCacheBytes changes the bound of the records in memory. It does not wait for the shard.
 func (m *Machine) SetCacheBytes(n int64) {
 	m.cacheBytes.Store(n)
-	m.shard.SetCacheBytes(n)
 	m.filling.Set()
 }
 
 // Apply applies an entry. It does not wait for room in the cache: call AwaitRoom first.
 func (m *Machine) Apply(index uint64, data []byte) ([]fsm.Result, error) {
+	m.opts.Budget.note(m, len(data))
 	return m.applied(m.shard.Apply(index, data))
 }
 
 // ApplyUnread is Apply for an entry whose results no caller reads; see fsm.Shard.ApplyUnread.
 func (m *Machine) ApplyUnread(index uint64, data []byte) ([]fsm.Result, error) {
+	m.opts.Budget.note(m, len(data))
 	return m.applied(m.shard.ApplyUnread(index, data))
 }
 
@@ -224,6 +230,7 @@ func (m *Machine) Close(ctx context.Context) error {
 			m.opts.Logger.Warn("the state is closed without a last checkpoint: the next start applies more of the log", "error", err)
 		}
 		close(m.closing)
+		m.opts.Budget.leave(m)
 		go func() {
 			defer close(m.closed)
 			m.closeErr = m.store.Load().Close()

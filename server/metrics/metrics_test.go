@@ -15,6 +15,8 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/kv/pebblekv"
 	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -154,6 +156,12 @@ func TestWorkflowMetrics(t *testing.T) {
 func TestClusterMetrics(t *testing.T) {
 	n := leadingNode()
 	n.LeadersApplied = func() map[uint32]uint64 { return map[uint32]uint64{2: 3002} }
+	n.Storage = func() diskstate.NodeStats {
+		return diskstate.NodeStats{
+			Stores: pebblekv.Stats{Writes: 4, CompactedBytes: 70, CacheMisses: 9, Waited: 1500 * time.Millisecond},
+			Shards: map[uint32]diskstate.Stats{2: {DiskBytes: 900, CacheBytes: 80, Waited: 2 * time.Second}},
+		}
+	}
 	n.Shards, n.RestorePending = func() int { return 6 }, func() bool { return true }
 	n.Holders = func() (list []auth.Holder) {
 		for i := range maxTokens {
@@ -169,6 +177,8 @@ func TestClusterMetrics(t *testing.T) {
 	for _, want := range []string{
 		`group_lag_entries{group="2"} 3000`, `group_applied_index{group="2"} 2`, `shards 6`, `restore_pending 1`,
 		`token_expiry_timestamp_seconds{token="soon"} 200`, `token_lifetime_seconds{token="soon"} 150`,
+		`state_disk_bytes{group="2"} 900`, `state_cache_bytes{group="2"} 80`, `state_wait_seconds_total{group="2"} 2`, `state_checkpoints_total 4`,
+		`state_written_bytes_total{by="compactions"} 70`, `state_block_reads_total{from="file"} 9`, `state_compaction_wait_seconds_total 1.5`,
 	} {
 		if !strings.Contains(got, "\nspex_"+want+"\n") {
 			t.Errorf("there is no %s", want)

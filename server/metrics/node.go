@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -41,6 +42,8 @@ type Node struct {
 	RestorePending func() bool
 	// Holders returns the holders of tokens. It may be nil.
 	Holders func() []auth.Holder
+	// Storage returns the figures of the instances on disk. It may be nil.
+	Storage func() diskstate.NodeStats
 }
 
 // collector implements prometheus.Collector.
@@ -95,6 +98,9 @@ func (c collector) Describe(out chan<- *prometheus.Desc) {
 		steps, timeouts, withdrawn, results, heldSteps, lostSteps, lastStep, unlisted, applied, shards, restorePending, tokenExpiry, tokenLifetime} {
 		out <- d
 	}
+	for _, d := range storageMetrics {
+		out <- d
+	}
 }
 
 // Collect implements prometheus.Collector.
@@ -116,6 +122,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	c.workflows(out)
+	c.storage(out, gauge)
 	c.cluster(gauge, time.Unix(0, s.GetTimeUnixNano()))
 	for _, g := range s.GetGroups() {
 		group := strconv.FormatUint(uint64(g.GetGroup()), 10)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -23,21 +22,20 @@ import (
 )
 
 var (
-	memoryLimit  = flag.Int("memory.limit", 200, "memory of each server in TestServersLiveWithLittleMemory, in MiB")
-	memoryMeta   = flag.Int("memory.meta", 8000, "bytes of meta data of each instance in TestServersLiveWithLittleMemory; 0 takes long")
-	memoryLength = flag.Duration("memory.length", 10*time.Second, "how long TestServersLiveWithLittleMemory continues once new instances are refused")
+	memoryLimit = flag.Int("memory.limit", 200, "memory of each server in TestServersLiveWithLittleMemory, in MiB")
+	memoryMeta  = flag.Int("memory.meta", 8000, "bytes of meta data of each instance in TestServersLiveWithLittleMemory")
+	memoryTimes = flag.Float64("memory.times", 1, "how many times its memory TestServersLiveWithLittleMemory stores in each server")
 )
 
-// memoryLoad fills a cluster with instances and does not stop when the cluster refuses them. It also takes
-// steps of the instances that it has, and reads them.
+// memoryLoad fills a cluster with instances. It also takes steps of the instances that it has, and reads them.
 type memoryLoad struct {
 	stop context.CancelFunc
 	done sync.WaitGroup
 
-	held, refused, steps, reads, failed atomic.Int64
+	held, steps, reads, failed atomic.Int64
 
 	mu  sync.Mutex // guards odd
-	odd error      // the first error that is no refusal of a new instance
+	odd error      // the first error
 }
 
 func startMemoryLoad(cl *client.Client, spec string) *memoryLoad {
@@ -62,10 +60,7 @@ func startMemoryLoad(cl *client.Client, spec string) *memoryLoad {
 				// Random text, since nothing can pack it.
 				note := make([]byte, *memoryMeta/2)
 				_, _ = rand.Read(note)
-				switch _, err := cl.Init(ctx, spec, id(w, begun.Load()), client.WithMeta(map[string]string{"note": hex.EncodeToString(note)})); {
-				case errors.Is(err, client.ErrMemory):
-					l.refused.Add(1)
-				case check(err):
+				if _, err := cl.Init(ctx, spec, id(w, begun.Load()), client.WithMeta(map[string]string{"note": hex.EncodeToString(note)})); check(err) {
 					begun.Add(1)
 					l.held.Add(1)
 				}
@@ -98,8 +93,8 @@ func startMemoryLoad(cl *client.Client, spec string) *memoryLoad {
 }
 
 func (l *memoryLoad) String() string {
-	return fmt.Sprintf("%d instances begun and %d refused, %d steps and %d reads, %d other calls failed",
-		l.held.Load(), l.refused.Load(), l.steps.Load(), l.reads.Load(), l.failed.Load())
+	return fmt.Sprintf("%d instances begun, %d steps and %d reads, %d other calls failed",
+		l.held.Load(), l.steps.Load(), l.reads.Load(), l.failed.Load())
 }
 
 // residentPeak returns the most memory that the process of a node had, in MiB.
@@ -117,11 +112,10 @@ func residentPeak(t *testing.T, nd *node) int {
 	return kib >> 10
 }
 
-// TestServersLiveWithLittleMemory: a program fills a cluster with instances and does not stop. The servers stay
-// below their limit of memory, say what they do, and serve the steps and reads of what they have. When
-// instances are deleted, they take new ones.
+// TestServersLiveWithLittleMemory: a program stores more in a cluster than its servers have memory. They stay below their
+// limit, refuse nothing, and serve steps and reads meanwhile. They warn early here, to show that they measure.
 func TestServersLiveWithLittleMemory(t *testing.T) {
-	s := startServers(t, 3, "--memory-limit", fmt.Sprintf("%dMiB", *memoryLimit), "--memory-low", "30")
+	s := startServers(t, 3, "--memory-limit", fmt.Sprintf("%dMiB", *memoryLimit), "--memory-low", "90")
 	cl := s.dial()
 	applyText(t, s, pingPong)
 	l := startMemoryLoad(cl, "pingpong")
@@ -141,16 +135,12 @@ func TestServersLiveWithLittleMemory(t *testing.T) {
 		}
 		t.Logf("%v; at most %v of %d MiB resident", l, peaks, *memoryLimit)
 	}
-	for begin := time.Now(); l.refused.Load() == 0; wait(5 * time.Second) {
-		if observe(); time.Since(begin) > max(*memoryLength, 3*time.Minute) {
-			t.Fatal("no new instance was refused")
-		}
-	}
+	want := int64(*memoryTimes * float64(*memoryLimit<<20) / float64(*memoryMeta))
+	waitUntil(t, "more instances than fit into memory", time.Duration(*memoryTimes*float64(5*time.Minute)), func() bool {
+		return l.held.Load() >= want || l.failed.Load() > 0
+	})
 	observe()
 	status := s.spex("cluster", "status")
-	for end := time.Now().Add(*memoryLength); time.Now().Before(end) && !t.Failed(); wait(min(*memoryLength/4, 20*time.Second)) {
-		observe()
-	}
 	steps, reads := l.steps.Load(), l.reads.Load()
 	waitUntil(t, "steps and reads", 10*time.Second, func() bool { return l.steps.Load() > steps && l.reads.Load() > reads })
 	l.stop()
@@ -174,20 +164,11 @@ func TestServersLiveWithLittleMemory(t *testing.T) {
 	s.start(s.nodes[2])
 	s.awaitReady(s.nodes[2], 3*time.Minute)
 	observe()
-	if !strings.Contains(status, "out of memory, and its shards refuse new instances") {
-		t.Errorf("the status does not report the lack of memory:\n%s", status)
+	if !strings.Contains(status, "is short of memory") {
+		t.Errorf("the status does not report the warning about memory:\n%s", status)
 	}
 	log, err := os.ReadFile(filepath.Join(s.dir, s.nodes[0].name+".log"))
 	if err != nil || !strings.Contains(string(log), "found the memory limit") || !strings.Contains(string(log), "memory is low") {
 		t.Errorf("the log does not report the memory (%v):\n%s", err, log)
 	}
-
-	if _, err := cl.DeleteMatching(context.Background(), client.DeleteFilter{Where: "true"}); err != nil {
-		t.Fatal(err)
-	}
-	waitUntil(t, "new instances after the deletion", 3*time.Minute, func() bool {
-		_, err := cl.Init(context.Background(), "pingpong", fmt.Sprint("later-", time.Now().UnixNano()))
-		return err == nil
-	})
-	observe()
 }

@@ -40,7 +40,7 @@ func filesWith(t *testing.T, dir, text string) (found []string) {
 			return nil
 		}
 		if err == nil && filepath.Ext(path) == ".sst" {
-			data, err = tableValues(data)
+			data, err = tableContent(data)
 		}
 		if bytes.Contains(data, []byte(text)) {
 			found = append(found, path)
@@ -53,7 +53,8 @@ func filesWith(t *testing.T, dir, text string) (found []string) {
 	return found
 }
 
-func tableValues(table []byte) (values []byte, err error) {
+// tableContent returns the bytes of a table, followed by its keys and values in full.
+func tableContent(table []byte) (values []byte, err error) {
 	file, err := sstable.NewSimpleReadable(vfs.NewMemFile(table))
 	if err != nil {
 		return nil, err
@@ -70,12 +71,13 @@ func tableValues(table []byte) (values []byte, err error) {
 		return nil, err
 	}
 	defer it.Close()
+	values = slices.Clone(table)
 	for kv := it.First(); kv != nil; kv = it.Next() {
 		value, _, err := kv.Value(nil)
 		if err != nil {
 			return nil, err
 		}
-		values = append(values, value...)
+		values = append(append(values, kv.K.UserKey...), value...)
 	}
 	return values, it.Error()
 }

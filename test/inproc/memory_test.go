@@ -45,7 +45,7 @@ func testANodeWithoutMemoryRefusesNewInstances(t *testing.T) {
 		if !errors.As(err, &e) || !errors.Is(err, client.ErrMemory) || !e.NotApplied {
 			t.Fatalf("refused for another reason: %v", err)
 		}
-		if !strings.Contains(e.Error(), "node "+id+" has only 15 of 100 MiB") || !strings.Contains(e.Error(), "delete instances") {
+		if !strings.Contains(e.Error(), "node "+id+" has only 15 of 100 MiB") || !strings.Contains(e.Error(), "give the node more memory") {
 			t.Fatalf("the error does not say which node is short of memory and what to do: %v", err)
 		}
 		return true

@@ -57,7 +57,7 @@ export function health(status) {
   if (leaderless.length) return { kind: 'violates', title: `${count(leaderless.length, 'shard')} without a leader`, line, what: 'Steps of these shards wait. Start the servers that do not answer.' };
   if (lost.length) return { kind: 'violates', title: `${names(lost)} ${lost.length > 1 ? 'do' : 'does'} not answer`, line, what: 'Start the server again with the same data directory. If it is lost for good, remove it:', run: `spex cluster remove ${lost[0].id}` };
   if (full.length) return { kind: 'violates', title: `The disk of ${names(full)} is nearly full`, line, what: 'Free some space, or move its replicas away:', run: `spex cluster decommission ${label(status, full[0])}` };
-  if (heavy.length) return { kind: 'violates', title: `${names(heavy)} ${heavy.length > 1 ? 'are' : 'is'} nearly out of memory`, line, what: 'Delete instances, give the nodes more memory, or add nodes, and more shards if this page then asks for them.' };
+  if (heavy.length) return { kind: 'violates', title: `${names(heavy)} ${heavy.length > 1 ? 'are' : 'is'} nearly out of memory`, line, what: 'Give the nodes more memory, or a smaller --instance-cache.' };
   if (halted.length) return { kind: 'violates', title: `${count(halted.length, 'replica')} has stopped`, line, what: 'The log of its node says why.' };
   if (alarms.length) return { kind: 'violates', title: alarms[0], line };
   return { kind: '', title: 'Healthy', line };

@@ -22,10 +22,10 @@ awaitRestore: false
 config: {}
 
 persistence:
-  size: 10Gi
+  size: 10Gi # about 1 GiB for a million orders on a server; see docs/production.md
   storageClass: "" # empty: the default of the Kubernetes cluster
 
-# The server refuses new instances before it reaches the limit of its memory.
+# Instances are on disk. The server sizes its caches by the limit of its memory.
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 2Gi}

@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"maps"
+
+	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/kv/pebblekv"
+)
+
+const (
+	// By default, instances take one part in cacheShare of the memory, but at most maxInstanceCache. The logs take up to an
+	// eighth, and the garbage collector needs as much again as the records. More does little for the instances that are in use,
+	// and the cache of the operating system serves the others.
+	cacheShare       = 6
+	maxInstanceCache = 512 << 20
+	// minBlockCache holds what one read needs.
+	minBlockCache = 1 << 20
+)
+
+// divideCache returns the size of the cache of disk blocks, and the bound of the records of all shards. Each gets half of
+// the memory for instances. Records need half as much again as their bound, for those that are unpacked.
+func divideCache(configured int64, memory uint64) (blocks, records int64) {
+	if configured == 0 {
+		configured = maxInstanceCache
+		if memory > 0 {
+			configured = int64(min(memory/cacheShare, maxInstanceCache))
+		}
+	}
+	return max(configured/2, minBlockCache), configured / 3
+}
+
+// openCaches makes what the states of the shards share.
+func (n *Node) openCaches() {
+	blocks, records := divideCache(n.cfg.InstanceCacheBytes, n.cfg.Memory.TotalBytes)
+	n.states = pebblekv.NewShared(pebblekv.Options{CacheBytes: blocks, Spare: n.cfg.Space.Spare, Logger: n.log})
+	n.records = diskstate.NewBudget(records)
+}
+
+// StorageStats returns figures about the instances on this node's disk.
+func (n *Node) StorageStats() diskstate.NodeStats {
+	n.mu.Lock()
+	machines := maps.Clone(n.machines)
+	n.mu.Unlock()
+	stats := diskstate.NodeStats{Stores: n.states.Stats(), Shards: map[uint32]diskstate.Stats{}}
+	for id, m := range machines {
+		stats.Shards[id] = m.Stats()
+	}
+	return stats
+}
