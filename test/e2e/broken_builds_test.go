@@ -86,7 +86,7 @@ func TestALogThatIsCutTooEarlyIsCaught(t *testing.T) {
 	}
 	const instances = 1200 // of 8 kB: enough log for a snapshot, and too few for a checkpoint without it
 	for _, breaks := range []broken.Break{broken.CutBeforeCheckpoint, ""} {
-		s := newServers(t, 1, "--shards", "1", "--replicas", "1", "--test-record-cache", "64MiB")
+		s := newServers(t, 1, "--shards", "1", "--replicas", "1", "--instance-cache", "192MiB")
 		nd := s.nodes[0]
 		nd.binary, nd.env = path, []string{broken.Env + "=" + string(breaks)}
 		s.start(nd)

@@ -123,7 +123,7 @@ func TestKillsDuringSnapshotInstall(t *testing.T) {
 
 func killInInstalls(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 1))
-	a := newArena(t, 3, "--shards", "1", "--test-record-cache", "8MiB")
+	a := newArena(t, 3, "--shards", "1", "--instance-cache", "24MiB")
 	applyText(t, a.servers, chaosSpec)
 	p := startProbes(a, "probe", 1)
 	load := startChaosLoad(a, seed)

@@ -20,7 +20,7 @@ const damageOrders = 40
 
 // smallStates makes shards cut their logs soon, and keep few instances in memory.
 func smallStates(cfg *server.Config) {
-	cfg.Hooks.RecordCacheBytes = 16 << 10
+	cfg.InstanceCacheBytes = 48 << 10
 	cfg.Hooks.Group = func(g *shard.Config) {
 		if g.ID != 0 {
 			g.SnapshotBytes, g.TrailingBytes = 16<<10, 1
