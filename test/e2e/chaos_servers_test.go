@@ -100,7 +100,7 @@ func (a *arena) address(nd *node) {
 		// The free space on this machine must not affect the tests.
 		"--space-low", "0", "--space-stop", "0",
 		// Far less than the instances of any test take, so that all faults meet checkpoints and reads from disk.
-		"--instance-cache", "1MiB")
+		"--instance-cache", "512KiB")
 	nd.args = append(nd.args, a.extra...)
 }
 

@@ -186,6 +186,9 @@ func testErasureLeavesNoBytes(t *testing.T) {
 			t.Fatalf("before the erasure, no file %s has the data: %v", kind, files)
 		}
 	}
+	if files := filesWith(t, c.dirs[1], secret); !slices.ContainsFunc(files, inStoreOfInstances) {
+		t.Fatalf("before the erasure, no table of instances has the data: %v", files)
+	}
 	if dir, _ := takeBackup(t, cl); len(filesWith(t, string(dir), secret)) < 2 {
 		t.Fatal("before the erasure, a backup does not have the data")
 	}
@@ -232,6 +235,41 @@ func testErasureLeavesNoBytes(t *testing.T) {
 	if text := log.text()[logged:] + fmt.Sprint(hook.received()); strings.Contains(text, secret) || !strings.Contains(text, "instances erased") {
 		t.Errorf("the log and the messages since the deletion:\n%s", text)
 	}
+}
+
+func inStoreOfInstances(path string) bool {
+	return filepath.Ext(path) == ".sst" && strings.Contains(filepath.ToSlash(path), "/state/")
+}
+
+// After a split, both halves have the tables with all instances. The metadata of a deleted instance goes too, unasked.
+func TestErasureAfterSplit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1})
+		cl := c.Client()
+		apply(t, cl, pingPong("walk"))
+		var ids []string
+		for i := range 8 {
+			ids = append(ids, fmt.Sprint("zelda-", i))
+			mustInit(t, cl, "walk", ids[i])
+			mustInit(t, cl, "walk", fmt.Sprint("kept-", i))
+		}
+		mustInit(t, cl, "walk", "deleted", client.WithMeta(map[string]string{"name": "zelda"}))
+		c.Split(t, 2)
+		if files := filesWith(t, c.dirs[0], "zelda-0"); len(slices.DeleteFunc(files, func(f string) bool { return !inStoreOfInstances(f) })) < 2 {
+			t.Fatalf("before the erasure, not both halves have the data: %v", files)
+		}
+		if _, err := cl.Delete(testContext(t), "deleted"); err != nil {
+			t.Fatal(err)
+		}
+		erase(t, cl, client.EraseFilter{IDs: ids}, uint64(len(ids)), 0)
+		awaitErased(t, cl)
+		if files := filesWith(t, c.dirs[0], "zelda"); files != nil {
+			t.Errorf("after the erasure, these files have the data: %v", files)
+		}
+		for i := range ids {
+			step(t, cl, fmt.Sprint("kept-", i), "ping", "right")
+		}
+	})
 }
 
 // TestErasureAfterRestore erases several pages from a cluster whose deviations are on other shards than their instances.
