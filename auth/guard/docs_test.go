@@ -26,7 +26,7 @@ func TestPageHasTheRoles(t *testing.T) {
 		{auth.Writer, "begin, step and delete instances"},
 		{auth.Owner, "change specifications, models and reviews"},
 		{auth.Backup, "take backups, and nothing of the roles above"},
-		{auth.Operator, "read everything, take backups, and change nodes, placement and settings; not what `writer` and `owner` may"},
+		{auth.Operator, "read everything, take backups, and change nodes, shards, placement and settings; not what `writer` and `owner` may"},
 		{auth.Admin, "everything, tokens included"},
 	} {
 		var calls []string

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/long"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
@@ -286,7 +288,22 @@ func testChildServesBeforeTheCatalogKnowsIt(t *testing.T) {
 	}
 	_, err := cl.Init(ctx, "rally", moved)
 	wantReason(t, err, typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE)
-	for _, id := range []string{moved, slow} {
+	observed := inShard(t, 2, 2, "observed", 0)
+	for _, repeated := range []bool{false, true} {
+		resp := step(t, cl, observed, "", "left", client.WithBegins("rally"), client.WithPosition(&client.Position{Source: "log", Major: 1}))
+		if resp.GetShard() != 2 || (resp.GetEffect() == typesv1.Effect_EFFECT_BEGAN) == repeated {
+			t.Fatalf("an observation, repeated=%t: %v", repeated, resp)
+		}
+	}
+	leader := c.Leader(0, 1)
+	remove := &peerv1.ChangeMembershipRequest{Target: &peerv1.Target{Group: 1}, Kind: peerv1.ChangeMembershipRequest_KIND_REMOVE, Node: c.Server((leader + 1) % 3).NodeID()}
+	for node := range 3 {
+		remove.ExpectedVoters = append(remove.ExpectedVoters, c.Server(node).NodeID())
+	}
+	if _, err := c.Server(leader).Node().ChangeMembership(ctx, remove); fsm.ReasonOf(err) != typesv1.Reason_REASON_PLACEMENT_CHANGED {
+		t.Fatalf("a change of the parent's members during the split: %v", err)
+	}
+	for _, id := range []string{moved, slow, observed} {
 		if resp, err := cl.Delete(ctx, id); err != nil || !resp.GetDeleted() {
 			t.Fatalf("delete %s: %v, %v", id, resp, err)
 		}
@@ -296,7 +313,6 @@ func testChildServesBeforeTheCatalogKnowsIt(t *testing.T) {
 	if layout, err := cl.Shards(ctx); err != nil || len(layout.GetShards()) != 1 || !layout.GetSplits()[0].GetBegun() {
 		t.Fatalf("the split should not have finished: %v, %v", layout, err)
 	}
-	c.Leader(0, 1) // the status copes with a replica of a shard that the catalog does not list
 	close(trap.opened)
 	c.Split(t, 2)
 	r.check(t, c, 2)
