@@ -54,10 +54,10 @@ func (p *placer) round(ctx context.Context, term uint64, changes *sync.WaitGroup
 	cancel()
 	seen.calm = p.grow(ctx, state)
 	p.remember(seen)
-	if p.splitNext(ctx, state) {
+	next, waiting := plan.Next(state)
+	if !mayRepair(state, next) && p.splitNext(ctx, state) {
 		return true
 	}
-	next, waiting := plan.Next(state)
 	for _, w := range waiting {
 		p.node.log.Debug("placement cannot change a group yet", "group", w.Group, "node_waited_for", w.Node, "why", w.Why)
 	}

@@ -37,6 +37,11 @@ func (p *placer) splitNext(ctx context.Context, state plan.State) (begun bool) {
 	return false
 }
 
+// mayRepair reports whether changes may make up for a lost node. They come before splits.
+func mayRepair(state plan.State, next []plan.Change) bool {
+	return len(next) > 0 && slices.ContainsFunc(state.Nodes, func(n plan.Node) bool { return !n.Alive })
+}
+
 // maySplit reports whether a shard can split now. Its nodes need disk space while both halves rewrite the files that they share.
 func maySplit(state plan.State, g plan.Group) bool {
 	short := slices.ContainsFunc(state.Nodes, func(n plan.Node) bool { return n.Short && slices.Contains(g.Placed, n.ID) })
