@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -32,7 +33,7 @@ func (r *replica) openState(cfg *shard.Config) error {
 	}
 	r.state, err = diskstate.Open(diskstate.Options{
 		Stores: n.states, Dir: files.StateDir(), Owner: files.ReplicaID(), Budget: n.records, Logger: r.log,
-		After: r.divide,
+		After: r.divide, Interrupt: func() error { return cmp.Or(n.ctx.Err(), n.space.Stopped()) },
 	})
 	if err != nil {
 		return err
@@ -118,8 +119,8 @@ func (n *Node) checkConversion(groups []uint32) error {
 	return nil
 }
 
-// mustConvert reports whether the newest snapshot of a shard is a full one, and newer than its state: there is no state
-// yet, or an earlier release has gone on without it. It leaves the errors to openReplica.
+// mustConvert reports whether the newest snapshot of a shard is from before the upgrade, and newer than its state: there
+// is no state yet, or an earlier release has gone on without it. It leaves the errors to openReplica.
 func (n *Node) mustConvert(id uint32) bool {
 	files, err := n.openStores(id)
 	if err != nil {
@@ -139,5 +140,5 @@ func (n *Node) mustConvert(id uint32) bool {
 		return true
 	}
 	defer m.Close(n.ctx)
-	return !m.Has(full)
+	return m.Converts(full)
 }

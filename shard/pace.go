@@ -23,37 +23,19 @@ const (
 	lateFactor = 4
 )
 
-// snapshotTurns makes the groups of a host write their snapshots one after the other.
-// It is safe for concurrent use.
+// snapshotTurns makes the groups of a host write their full snapshots one after the other:
+// the catalog, and shards below fsm.LevelDisk. It is safe for concurrent use.
 type snapshotTurns struct {
 	// token holds a token while a group writes a snapshot.
 	token chan struct{}
 	// late counts the groups whose snapshot is late, including the group that writes.
 	late atomic.Int32
-	// restoring holds a token while a machine replaces its state by that of a snapshot.
-	restoring chan struct{}
 	// replay chooses when the groups that store markers do so. They take no turns, and do not pause.
 	replay *replay
 }
 
 func newTurns() *snapshotTurns {
-	return &snapshotTurns{
-		token: make(chan struct{}, 1), restoring: make(chan struct{}, 1),
-		replay: &replay{limit: replayBytes, costs: map[*fsmAdapter]int64{}},
-	}
-}
-
-// awaitRestore waits until no other group of the host replaces its state, and returns the function that
-// lets the next group do so. Until a machine has restored a snapshot, it holds the old state and the new one. A
-// node that was away for long receives snapshots of all its groups, and would need its memory twice if they were
-// restored at the same time. After stop is closed, awaitRestore does not wait.
-func (t *snapshotTurns) awaitRestore(stop <-chan struct{}) (done func()) {
-	select {
-	case t.restoring <- struct{}{}:
-		return func() { <-t.restoring }
-	case <-stop:
-		return func() {}
-	}
+	return &snapshotTurns{token: make(chan struct{}, 1), replay: &replay{limit: replayBytes, costs: map[*fsmAdapter]int64{}}}
 }
 
 // pacedWriter writes a snapshot and pauses after each piece. The pause is paceShare-1

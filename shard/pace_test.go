@@ -232,23 +232,3 @@ func TestTheSizeOfASnapshotIsKnown(t *testing.T) {
 		}
 	})
 }
-
-// Only one group at a time replaces its state, and a group that closes does not wait.
-func TestRestoresTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		turns, stop := newTurns(), make(chan struct{})
-		first := turns.awaitRestore(stop)
-		began := make(chan func(), 2)
-		go func() { began <- turns.awaitRestore(nil) }()
-		synctest.Wait()
-		if len(began) != 0 {
-			t.Fatal("two groups replace their states at the same time")
-		}
-		first()
-		second := <-began
-		go func() { began <- turns.awaitRestore(stop) }()
-		close(stop)
-		(<-began)()
-		second()
-	})
-}

@@ -45,6 +45,9 @@ type Options struct {
 	Budget *Budget
 	// After, if set, is called after each applied entry and each Restore, on their goroutine. Its error is theirs.
 	After func(*Machine) error
+	// Interrupt, if set, is called now and then while Restore loads a snapshot. An error ends the loading, for example
+	// before the disk is full.
+	Interrupt func() error
 	// Logger may be nil.
 	Logger *slog.Logger
 }

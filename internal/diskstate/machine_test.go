@@ -90,6 +90,13 @@ func TestRestoreNeverTakesTheStateBack(t *testing.T) {
 		_, err := view.WriteTo(&full)
 		must(t, err)
 	})
+	o, noRoom := options(t), errors.New("no room")
+	o.Interrupt = func() error { return noRoom }
+	use(t, o, func(m *Machine) {
+		if err := m.Restore(bytes.NewReader(full.Bytes())); !errors.Is(err, noRoom) || !errors.Is(err, ErrUnavailable) || !m.Converts(bytes.NewReader(full.Bytes())) {
+			t.Errorf("an interrupted restore: %v, at entry %d", err, m.Applied())
+		}
+	})
 	use(t, options(t), func(m *Machine) {
 		if err := m.Restore(bytes.NewReader(full.Bytes()[:full.Len()-1])); !errors.Is(err, fsm.ErrSnapshot) || m.Applied() != 0 {
 			t.Errorf("a cut snapshot: %v, at entry %d", err, m.Applied())

@@ -54,7 +54,7 @@ func (m *Machine) Restore(r io.Reader) error {
 		if applied, want := m.shard.Applied(), binary.BigEndian.Uint64(index); applied < want {
 			return m.errorOf(ErrDamaged, fmt.Errorf("it ends at entry %d, but had entry %d: it was deleted, or replaced by an older copy", applied, want))
 		}
-	} else if !m.Has(bytes.NewReader(start)) {
+	} else if !m.has(headerOf(bytes.NewReader(start))) {
 		if err := m.load(in); err != nil {
 			return err
 		}
@@ -64,11 +64,14 @@ func (m *Machine) Restore(r io.Reader) error {
 
 // load replaces the state by that of a full snapshot.
 func (m *Machine) load(r io.Reader) error {
-	err := m.shard.Restore(r)
+	in := &interruptible{r: r, check: m.opts.Interrupt}
+	err := m.shard.Restore(in)
 	m.store.Store(m.shard.Store().(*pebblekv.Store))
 	m.replaced.Set()
 	m.filling.Set()
 	switch {
+	case in.err != nil:
+		return m.errorOf(ErrUnavailable, in.err)
 	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
 		return m.errorOf(ErrUnavailable, fmt.Errorf("its disk is full: make room there: %w", err))
 	case err != nil:
@@ -78,15 +81,45 @@ func (m *Machine) load(r io.Reader) error {
 	return nil
 }
 
-// Has reports whether the state has all of a full snapshot, of which it reads only the beginning.
-func (m *Machine) Has(full io.Reader) bool {
-	var index uint64
+// interruptible reads from r until check, which may be nil, has returned an error.
+type interruptible struct {
+	r     io.Reader
+	check func() error
+	err   error
+}
+
+func (i *interruptible) Read(p []byte) (int, error) {
+	if i.err == nil && i.check != nil {
+		i.err = i.check()
+	}
+	if i.err != nil {
+		return 0, i.err
+	}
+	return i.r.Read(p)
+}
+
+// Converts reports whether a full snapshot is from before fsm.LevelDisk, and Restore would load it. It reads only its
+// beginning.
+func (m *Machine) Converts(full io.Reader) bool {
+	h := headerOf(full)
+	return h.level < fsm.LevelDisk && !m.has(h)
+}
+
+// header is what the first record of a full snapshot says. It is zero if there is no such record.
+type header struct {
+	applied uint64
+	level   uint32
+}
+
+func (m *Machine) has(h header) bool { return h.applied > 0 && h.applied <= m.shard.Applied() }
+
+func headerOf(full io.Reader) (h header) {
 	// The error is io.EOF from here, or one that the reader of the whole snapshot meets too.
 	_ = snapshot.Read(full, func(raw []byte) error {
 		return errors.Join(io.EOF, snapshot.Decode(raw, func(r *statev1.Record) error {
-			index = r.GetShardHeader().GetAppliedIndex()
+			h = header{r.GetShardHeader().GetAppliedIndex(), r.GetShardHeader().GetFeatureLevel()}
 			return nil
 		}))
 	})
-	return index > 0 && index <= m.shard.Applied()
+	return h
 }

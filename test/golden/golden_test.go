@@ -32,6 +32,9 @@ type seen struct {
 	Level int `json:"level"`
 }
 
+// splitLevel is the feature level from which the data has a shard that was split.
+const splitLevel = 8
+
 // ask performs a call. Answers that are not JSON are returned as text.
 func ask(address string, c call) (status int, answer any, err error) {
 	req, err := http.NewRequest(c.method, "http://"+address+c.path, strings.NewReader(c.body))
@@ -112,6 +115,9 @@ func TestOpensReleasedData(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, problem := range lost(c.method+" "+c.path, before.Answers[c.method+" "+c.path], now) {
+					if restored && before.Level >= splitLevel && strings.Contains(problem, ".shard is") {
+						continue // the backup of three shards is restored into two
+					}
 					// Timers count from a restore, and neither the list of changes nor the reports are restored.
 					if !restored || !strings.Contains(problem, ".deadline is") && !strings.Contains(problem, ".applied_by is") && !strings.Contains(problem, ".occurrences has 0") {
 						t.Error(problem)

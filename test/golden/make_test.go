@@ -16,6 +16,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/freeport"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // TestMake writes the directory of a release, or of several that use the same data one after another; see the
@@ -50,6 +51,9 @@ func TestMake(t *testing.T) {
 				t.Fatalf("%s: %s %s: %d, %v, %v", name, c.method, c.path, status, answer, err)
 			}
 		}
+		if len(names) == 1 && last.Level >= splitLevel {
+			split(t, client)
+		}
 		todo = []call{{"POST", "/v1/namespaces/default/instances", fmt.Sprintf(`{"spec": "order", "id": "after %s"}`, name)}}
 		for _, c := range questions(last.Level) {
 			_, answer, err := ask(address, c)
@@ -79,6 +83,22 @@ func TestMake(t *testing.T) {
 	pack(t, data, filepath.Join(dir, "data.tar.gz"))
 	if _, err := os.Stat(saved); err == nil {
 		pack(t, saved, filepath.Join(dir, "backup.tar.gz"))
+	}
+}
+
+// split adds a third shard to the two that the server began with.
+func split(t *testing.T, address string) {
+	t.Helper()
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{address}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.SetShards(t.Context(), 3, false); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.AwaitShards(t.Context(), func(*spexv1.ShardLayout) {}); err != nil {
+		t.Fatal(err)
 	}
 }
 
