@@ -104,6 +104,9 @@ func TestOpensReleasedData(t *testing.T) {
 			s := open(t, filepath.Join(dir, "data"), before.At)
 			restored := strings.HasSuffix(file, "backup.tar.gz")
 			if restored {
+				if before.Level >= splitLevel {
+					split(t, s.Addr()) // lists are in the order of the shards
+				}
 				restore(t, s, filepath.Join(dir, "backup"))
 			}
 			if len(before.Answers) != len(questions(before.Level)) {
@@ -115,9 +118,6 @@ func TestOpensReleasedData(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, problem := range lost(c.method+" "+c.path, before.Answers[c.method+" "+c.path], now) {
-					if restored && before.Level >= splitLevel && strings.Contains(problem, ".shard is") {
-						continue // the backup of three shards is restored into two
-					}
 					// Timers count from a restore, and neither the list of changes nor the reports are restored.
 					if !restored || !strings.Contains(problem, ".deadline is") && !strings.Contains(problem, ".applied_by is") && !strings.Contains(problem, ".occurrences has 0") {
 						t.Error(problem)

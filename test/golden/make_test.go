@@ -97,7 +97,7 @@ func split(t *testing.T, address string) {
 	if _, err := c.SetShards(t.Context(), 3, false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.AwaitShards(t.Context(), func(*spexv1.ShardLayout) {}); err != nil {
+	if err := c.AwaitShards(t.Context(), func(*spexv1.ShardLayout) {}); err != nil {
 		t.Fatal(err)
 	}
 }
