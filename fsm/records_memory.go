@@ -35,13 +35,14 @@ func (r *record) sizes() (packed, open int) {
 	packed, open = 64+30*r.window.Len(), 400+160*r.window.Len()
 	if in := r.live; in != nil {
 		for _, m := range in.meta {
-			packed, open = packed+len(m.GetKey())+len(m.GetValue()), open+96
+			text := len(m.GetKey()) + len(m.GetValue()) // after a checkpoint, both forms have it
+			packed, open = packed+text, open+96+text
 		}
 		if n := in.history.len(); n > 0 {
 			// The last step stands for all, so that a step need not look at a long history.
 			last := in.history.at(in.seq)
 			each := len(last.t.Action) + len(last.t.To) + len(last.data) + len(last.judgement.GetExplanation())
-			packed, open = packed+n*(8+each), open+n*96
+			packed, open = packed+n*(8+each), open+n*(96+len(last.data))
 		}
 	}
 	return packed, open

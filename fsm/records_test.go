@@ -11,7 +11,7 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// A node that is short of memory tells its operator to delete instances. So their tombstones must not keep them.
+// The tombstone of an instance must not keep its memory.
 func TestATombstoneFreesItsInstance(t *testing.T) {
 	key := Key{"default", "a"}
 	for name, end := range map[string]func(*tills){
@@ -32,5 +32,25 @@ func TestATombstoneFreesItsInstance(t *testing.T) {
 				t.Errorf("%s, packed %t: the record is %+v, and the metadata is at %p", name, packed, rec, note.Value())
 			}
 		}
+	}
+}
+
+// After a checkpoint an open record has its metadata twice, and both count.
+func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
+	const limit, note = 100_000, 8000
+	w := newTills(t, byName)
+	w.s.SetCacheBytes(limit)
+	for i := range 60 {
+		meta := map[string]string{"note": strings.Repeat("x", note)}
+		w.do(initCommand(Key{"default", strings.Repeat("a", i+1)}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: meta}))
+	}
+	held := 0
+	for _, c := range w.s.records.cache {
+		if held += len(c.packed); c.open != nil {
+			held += note
+		}
+	}
+	if held == 0 || held > limit {
+		t.Errorf("the cache holds %d bytes of metadata, and its limit is %d", held, limit)
 	}
 }
