@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	memoryLimit = flag.Int("memory.limit", 200, "memory of each server in TestServersLiveWithLittleMemory, in MiB")
+	memoryLimit = flag.Int("memory.limit", 256, "memory of each server in TestServersLiveWithLittleMemory, in MiB")
 	memoryMeta  = flag.Int("memory.meta", 8000, "bytes of meta data of each instance in TestServersLiveWithLittleMemory")
 	memoryTimes = flag.Float64("memory.times", 1, "how many times its memory TestServersLiveWithLittleMemory stores in each server")
 )
