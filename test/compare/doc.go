@@ -14,4 +14,8 @@
 // With --orders it measures single servers that hold many orders instead:
 //
 //	go run ./test/compare --orders 1000000,10000000 --turns 3 --beside OLDER-SPEX --keep /tmp/orders
+//
+// With --growth it measures idle shards, splits, and a cluster that grows to twelve servers:
+//
+//	go run ./test/compare --growth --turns 3 --beside OLDER-SPEX --keep /tmp/orders
 package main

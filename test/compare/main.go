@@ -32,6 +32,7 @@ type options struct {
 	orders      string
 	load        int
 	keep        string
+	growth      bool
 }
 
 func main() {
@@ -51,6 +52,7 @@ func main() {
 	flag.StringVar(&o.orders, "orders", "", "measure one server with each of these `numbers` of orders, comma separated; then --rows takes "+strings.Join(sizeRowNames(), ",")+" (default all but the last)")
 	flag.IntVar(&o.load, "load", 40_000, "with --orders: the `number` of new orders of a turn")
 	flag.StringVar(&o.keep, "keep", "", "with --orders: a `directory` beside --dir in which filled servers stay for later runs")
+	flag.BoolVar(&o.growth, "growth", false, "measure idle shards, splits and a cluster that grows; then --rows takes "+strings.Join(growthRows, ",")+", and --orders the sizes that split")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -74,6 +76,9 @@ func compare(ctx context.Context, o options) (err error) {
 	warnAboutMemory(dir)
 	if o.dir, err = filepath.Abs(dir); err != nil {
 		return err
+	}
+	if o.growth {
+		return compareGrowth(ctx, o)
 	}
 	if o.orders != "" {
 		return compareSizes(ctx, o)
