@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -175,7 +176,7 @@ func (b *growthRun) split(ctx context.Context, s *system, orders int) error {
 	return nil
 }
 
-// replicate starts a server on a filled directory, and two more that get copies of its shards.
+// replicate starts a server on a filled directory, and two more that get its shards.
 func (b *growthRun) replicate(ctx context.Context, c *grower, orders int) error {
 	from, err := c.filled(ctx, cmp.Or(b.keep, b.dir), orders)
 	if err != nil {
@@ -191,7 +192,23 @@ func (b *growthRun) replicate(ctx context.Context, c *grower, orders int) error 
 	if _, err := c.api.SetPlacement(ctx, client.PlacementChange{Replicas: new(uint32(members))}); err != nil {
 		return err
 	}
-	return c.launch(ctx, members)
+	if err := c.launch(ctx, members); err != nil {
+		return err
+	}
+	// The new replicas have followed the log, and the orders are not in it.
+	c.kill()
+	for i := 1; i < members; i++ {
+		for shard := range uint32(firstShards) {
+			to := storeDir(filepath.Join(c.dir, fmt.Sprint(i)), shard+1)
+			if err := errors.Join(os.RemoveAll(to), copyData(storeDir(filepath.Join(c.dir, "0"), shard+1), to)); err != nil {
+				return err
+			}
+		}
+	}
+	if err := c.launch(ctx, members); err != nil {
+		return err
+	}
+	return checkOrders(ctx, c.api, orders)
 }
 
 // share grows a default cluster, first by nodes and then by shards, while the probes write.

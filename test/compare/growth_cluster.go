@@ -77,10 +77,14 @@ func (c *grower) killAt(i int) {
 func (c *grower) awaitSettled(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*startPatience)
 	defer cancel()
-	for {
+	for told := time.Now(); ; {
 		why := c.unsettled(ctx)
 		if why == nil {
 			return nil
+		}
+		if time.Since(told) > 20*time.Second {
+			told = time.Now()
+			logf("the cluster has not settled yet: %.200s", why)
 		}
 		for i, s := range c.servers {
 			select {

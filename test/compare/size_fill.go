@@ -133,9 +133,14 @@ func ofOrder(r *statev1.Record) bool {
 	return r.GetInstance() != nil || r.GetHistory() != nil || r.GetWindow() != nil
 }
 
+// storeDir returns the directory with the instances of a shard.
+func storeDir(dataDir string, shard uint32) string {
+	return filepath.Join(dataDir, "raft", "groups", fmt.Sprintf("%04d", shard), "state", "db")
+}
+
 // fill replaces the orders in the store of a shard.
 func (p *pattern) fill(ctx context.Context, shared *pebblekv.Shared, dataDir string, shard uint32, total int) error {
-	store, err := shared.Open(filepath.Join(dataDir, "raft", "groups", fmt.Sprintf("%04d", shard), "state", "db"))
+	store, err := shared.Open(storeDir(dataDir, shard))
 	if err != nil {
 		return err
 	}
