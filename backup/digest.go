@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/snaprecord"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -73,7 +74,7 @@ func (i *identifier) digest() (Digest, error) {
 			rec = &statev1.Record{Kind: &statev1.Record_Window{Window: plain}}
 		}
 		var err error
-		if buf, err = (proto.MarshalOptions{Deterministic: true}).MarshalAppend(buf[:0], rec); err != nil {
+		if buf, err = snaprecord.Append(buf[:0], rec); err != nil {
 			return Digest{}, err
 		}
 		_, _ = h.Write(binary.AppendUvarint(nil, uint64(len(buf))))

@@ -99,7 +99,7 @@ func (b *sizeRun) disk(ctx context.Context, n *node) error {
 	if err == nil {
 		b.note(n, diskEach, used/float64(instances))
 		b.note(n, storeEach, stores/float64(instances))
-		b.note(n, diskAll, used/float64(instances)*float64(n.orders)/1e9)
+		b.note(n, storeAll, stores/float64(instances)*float64(n.orders)/1e9)
 	}
 	return err
 }

@@ -22,7 +22,7 @@ var (
 	limitedResident  = &figure{title: "the same with `--memory-limit " + smallLimit + "`", target: "256 at 1 million"}
 	diskEach         = &figure{title: "disk for an order, bytes", target: "900"}
 	storeEach        = &figure{title: "… without the logs and the reserve"}
-	diskAll          = &figure{title: "disk for all, GB", proportional: true}
+	storeAll         = &figure{title: "the stores of all orders, GB", proportional: true}
 	restartTime      = &figure{title: "restart after SIGKILL under load, s of processor time", target: "5"}
 	activeStep       = &figure{title: "a step of an active order, µs of processor time"}
 	activeRatio      = &figure{title: "… as a multiple of the other build's", target: "1.15"}
@@ -37,7 +37,7 @@ var (
 )
 
 var sizeFigures = []*figure{
-	resident, limitedResident, diskEach, storeEach, diskAll, restartTime, activeStep, activeRatio, coldStep, coldRatio, listTime,
+	resident, limitedResident, diskEach, storeEach, storeAll, restartTime, activeStep, activeRatio, coldStep, coldRatio, listTime,
 	backupTime, verifyTime, restoreTime, commandResident, restoredResident,
 }
 

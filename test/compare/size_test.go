@@ -42,7 +42,7 @@ func TestTableOfSizes(t *testing.T) {
 	const small, large = 3_650_000, 36_500_000
 	found := sizeResults{
 		{resident, small}: {300}, {resident, large}: {400},
-		{diskEach, small}: {900}, {diskEach, large}: {800}, {diskAll, large}: {29.2},
+		{diskEach, small}: {900}, {diskEach, large}: {800}, {storeAll, large}: {29.2},
 		{activeStep, 0}: {50, 40}, {activeStep, small}: {55, 60}, {activeStep, large}: {60}, // its other turn has failed
 		{coldStep, large}: {240},
 	}
@@ -50,7 +50,7 @@ func TestTableOfSizes(t *testing.T) {
 |---|---|---|---|---|
 | resident memory at its peak, MiB | 1,536 at 10 million | 300 | 400 | 500 |
 | disk for an order, bytes | 900 | 900 | 800 | 800 |
-| disk for all, GB | | - | 29.2 | 292 |
+| the stores of all orders, GB | | - | 29.2 | 292 |
 | a step of an active order, µs of processor time | | 57.5 (55.0 to 60.0) | 60.0 | 62.5 |
 | … as a multiple of the other build's | 1.15 | 1.30 (1.10 to 1.50) | - | - |
 | a step of a cold order, µs of processor time | | - | 240 | - |
