@@ -23,7 +23,7 @@ type RestoreOptions struct {
 	// Tokens restores the tokens, and the grants of certificates, too.
 	Tokens   bool
 	Progress Progress
-	// Force restores a backup although a node lacks the memory or the disk space for it.
+	// Force restores a backup although a node lacks the room for it.
 	Force bool
 	// Warn is told what the caller should know, although the restore goes on. It may be nil.
 	Warn func(text string)
