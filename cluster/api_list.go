@@ -100,7 +100,12 @@ func olderNode(id uint32, what string) error {
 }
 
 // serveList returns one page of this shard. The token is that of api.Reader.List.
-func (r *replica) serveList(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
+func (r *replica) serveList(ctx context.Context, forwarded *peerv1.ForwardRequest) (*spexv1.ListInstancesResponse, error) {
+	req := forwarded.GetList()
+	if forwarded.GetSlots() == nil { // a node of an earlier release passes on the paged of its client, and cannot use pages
+		req = proto.CloneOf(req)
+		req.Paged = false
+	}
 	info, err := r.prepareRead(ctx, req.GetConsistency(), 0)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -20,8 +21,8 @@ type leadingGroup struct{ group }
 
 func (leadingGroup) Leading() (uint64, bool) { return 1, true }
 
-// shardWithAnInstance returns a shard that has one instance in its store, and none in its cache.
-func shardWithAnInstance(t *testing.T) *fsm.Shard {
+// shardWithInstances returns a shard that has two instances in its store, and none in its cache.
+func shardWithInstances(t *testing.T) *fsm.Shard {
 	store := kv.NewMemory()
 	machine, opened := fsm.OpenShard(store, 0)
 	payload, _, packed := fsm.NewPayload(&statev1.SpecificationContent{Model: &statev1.ModelContent{}, Specification: &typesv1.Specification{
@@ -32,6 +33,7 @@ func shardWithAnInstance(t *testing.T) *fsm.Shard {
 			Spec: &statev1.SpecKey{Namespace: "default", Name: "loop", Version: 1}, Payload: payload, Mode: typesv1.ModelMode_MODEL_MODE_LEARNING, ModeRevision: 1,
 		}}},
 		api.InitCommand(&spexv1.InitInstanceRequest{Namespace: "default", Id: "o-2", Spec: "loop"}, 1, ""),
+		api.InitCommand(&spexv1.InitInstanceRequest{Namespace: "default", Id: "o-3", Spec: "loop"}, 1, ""),
 	}})
 	if err := errors.Join(opened, packed, encoded); err != nil {
 		t.Fatal(err)
@@ -56,7 +58,7 @@ func TestAStaleReadLeavesAReplicaThatCannotRead(t *testing.T) {
 		n := newNode(NodeConfig{Self: &statev1.Node{Id: "a"}, Peers: peers, groups: reachGroups{}})
 		defer n.stop()
 		formCatalog(t, n, tc.replicas...)
-		machine := shardWithAnInstance(t)
+		machine := shardWithInstances(t)
 		n.replicas[1] = &replica{id: 1, node: n, machine: machine, group: leadingGroup{}}
 		req := &spexv1.GetInstanceRequest{Namespace: "default", Id: "o-1", Consistency: spexv1.Consistency_CONSISTENCY_STALE}
 		if _, err := n.GetInstance(t.Context(), req); fsm.ReasonOf(err) != typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND {
@@ -67,6 +69,23 @@ func TestAStaleReadLeavesAReplicaThatCannotRead(t *testing.T) {
 		}
 		if resp, err := n.GetInstance(t.Context(), req); fsm.ReasonOf(err) != tc.want || err == nil && resp != elsewhere {
 			t.Errorf("with the replicas %v: %v, %v", tc.replicas, resp, err)
+		}
+	}
+}
+
+// TestAnOlderNodeGetsNoPagesByTime: it names no slots, forwards the fields that it does not know, and takes a token for an error.
+func TestAnOlderNodeGetsNoPagesByTime(t *testing.T) {
+	n := newNode(NodeConfig{Self: &statev1.Node{Id: "a"}, groups: reachGroups{}, Now: time.Now})
+	defer n.stop()
+	formCatalog(t, n, "a")
+	r := &replica{id: 1, node: n, machine: shardWithInstances(t), group: leadingGroup{}}
+	list := &spexv1.ListInstancesRequest{Namespace: "default", Order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, Consistency: spexv1.Consistency_CONSISTENCY_STALE}
+	for _, slots := range []*peerv1.SlotSpan{nil, {End: fsm.AllSlots().End}} {
+		req := listRequest(list, "", 1)
+		req.Slots = slots
+		resp, err := r.serve(t.Context(), req)
+		if page := resp.GetList(); err != nil || len(page.GetInstances()) != 1 || (page.GetNextPageToken() == "") != (slots == nil) {
+			t.Errorf("for the slots %v: %v, %v", slots, page, err)
 		}
 	}
 }
