@@ -121,6 +121,28 @@ func (f *finder) search(after fsm.Place, want int) ([]fsm.Candidate, fsm.Place, 
 	return slices.DeleteFunc(list, f.otherID), fsm.Place{ID: last}, more && f.mayBe(last)
 }
 
+// fewByTime returns the instances within the bounds of time as a source in the order of the ids, if one read finds them
+// all. A search by id would pass over all the others.
+func (f *finder) fewByTime() (read source, few bool) {
+	if only := f.only(); only.Since.IsZero() && only.Until.IsZero() || f.needs.prefix != "" {
+		return nil, false
+	}
+	all, _, more := f.latest(fsm.Place{}, chunk)
+	return f.sourceOf(all), !more
+}
+
+// sourceOf returns a source for one page that has just these candidates.
+func (f *finder) sourceOf(all []fsm.Candidate) source {
+	f.order.sort(all)
+	return func(after fsm.Place, _ int) ([]fsm.Candidate, fsm.Place, bool) {
+		i, found := slices.BinarySearchFunc(all, after, func(c fsm.Candidate, at fsm.Place) int { return ComparePlaces(f.order.placeOf(c.InstanceView), at) })
+		if found {
+			i++
+		}
+		return slices.Clone(all[i:]), fsm.Place{}, false
+	}
+}
+
 // mayBe reports whether an instance with this id can match.
 func (f *finder) mayBe(id string) bool {
 	return strings.HasPrefix(id, f.needs.prefix) && (!f.needs.wholeID || id == f.needs.prefix)

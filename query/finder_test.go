@@ -148,6 +148,12 @@ func TestIndexesSpareTheOthers(t *testing.T) {
 		}
 	}
 
+	// More instances of an age than one read has are looked for by id.
+	old := selecting(t, `age > duration("100s")`)
+	if found, _ := m.allPages(old, byID, 100); len(found) <= chunk || !slices.Equal(found, m.naively(old, byID)) {
+		t.Errorf("found %d old instances", len(found))
+	}
+
 	// A prefix that many ids have is looked for in the index by time.
 	many := selecting(t, "")
 	many.Prefix, many.Budget = "i", 8

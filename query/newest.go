@@ -49,11 +49,7 @@ func (f *finder) fewByPrefix(stop func() bool) (read source, few bool) {
 		list, after, more = f.search(after, chunk)
 		all = append(all, list...)
 	}
-	f.order.sort(all)
-	return func(after fsm.Place, _ int) ([]fsm.Candidate, fsm.Place, bool) {
-		passed := func(c fsm.Candidate) bool { return ComparePlaces(f.order.placeOf(c.InstanceView), after) <= 0 }
-		return slices.DeleteFunc(all, passed), fsm.Place{}, false
-	}, true
+	return f.sourceOf(all), true
 }
 
 // Newest returns the first limit instances in the order of Latest, however many it must examine for them.

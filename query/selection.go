@@ -83,7 +83,11 @@ func (s *Selection) budget() int {
 // ErrCost, or is that of a machine that could not read its instances.
 func (s *Selection) Examine(m *fsm.Shard, now time.Time, after string, limit int, stop func() bool) (Page, error) {
 	f := s.finder(m, now, byID)
-	page, err := f.fill(f.withWaiting(f.search), fsm.Place{ID: after}, limit, stop)
+	read, few := f.fewByTime()
+	if !few {
+		read = f.search
+	}
+	page, err := f.fill(f.withWaiting(read), fsm.Place{ID: after}, limit, stop)
 	if err == nil && s.Uninitialised && s.Stuck > 0 && s.Where == nil && s.Spec == "" && s.State == "" && s.Prefix == "" && s.Specs == nil {
 		s.addUninitialised(&page, m, f.now, after, limit)
 	}
