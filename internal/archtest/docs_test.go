@@ -73,6 +73,8 @@ var limits = map[string]any{
 	"api.DefaultListPage":           api.DefaultListPage,
 	"api.MaxPageTokenBytes":         api.MaxPageTokenBytes,
 	"api.MaxDeviations":             api.MaxDeviations,
+	"api.DefaultStateCounts":        api.DefaultStateCounts,
+	"api.MaxStateCounts":            api.MaxStateCounts,
 	"api.DefaultDeviations":         api.DefaultDeviations,
 	"api.MaxOccurrences":            api.MaxOccurrences,
 	"api.MaxModelEvents":            api.MaxModelEvents,
