@@ -145,6 +145,10 @@ func (b *fakeBackend) GetErasure(ctx context.Context, r *spexv1.GetErasureReques
 	return fakeAnswer(b.enter(ctx, "GetErasure", r), &spexv1.GetErasureResponse{})
 }
 
+func (b *fakeBackend) CountInstances(ctx context.Context, r *spexv1.CountInstancesRequest) (*spexv1.CountInstancesResponse, error) {
+	return fakeAnswer(b.enter(ctx, "CountInstances", r), &spexv1.CountInstancesResponse{})
+}
+
 func (b *fakeBackend) DeleteMatching(ctx context.Context, r *spexv1.DeleteMatchingRequest) (*spexv1.DeleteMatchingResponse, error) {
 	return fakeAnswer(b.enter(ctx, "DeleteMatching", r), &spexv1.DeleteMatchingResponse{Deleted: 3, NextPageToken: "next"})
 }
