@@ -67,7 +67,7 @@ func (f *faultyStore) Pin() (kv.View, error) {
 }
 
 // tinyBounds let a few records reach what takes thousands otherwise.
-var tinyBounds = bounds{classes: 5, expiries: 1, walked: 3, fetched: 2, few: 2, swept: 7}
+var tinyBounds = bounds{classes: 5, expiries: 1, walked: 3, fetched: 2, few: 2, most: 5, swept: 7}
 
 func mustOpen(t testing.TB, store kv.Store, cacheBytes int64) *Shard {
 	t.Helper()

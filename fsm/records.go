@@ -21,12 +21,13 @@ type bounds struct {
 	// walked and fetched bound the records that a search reads in vain: one after the other, and one by one.
 	walked, fetched int
 	// few is the number of instances up to which it is cheaper to read all their keys in an index than to walk.
-	few int
+	// Above most, that would take too long for one search.
+	few, most int
 	// swept bounds the keys that one call of Sweep looks at.
 	swept int
 }
 
-var usualBounds = bounds{classes: 4096, expiries: 512, walked: 5_000, fetched: 256, few: 20_000, swept: 50_000}
+var usualBounds = bounds{classes: 4096, expiries: 512, walked: 5_000, fetched: 256, few: 20_000, most: 1_000_000, swept: 50_000}
 
 // cached is what the cache knows of an identifier. If open is nil and packed is empty, it knows that there is no record.
 type cached struct {

@@ -175,7 +175,7 @@ func (x *storeSearch) run() (err error) {
 	if len(x.selected) == 0 {
 		return nil
 	}
-	many := x.some > x.all/4
+	many := x.some > min(x.all/4, x.bounds.most)
 	if x.order != byLastStep && (many || x.some > x.bounds.few) {
 		walk := x.walkIDs
 		if x.order == byCreation {
