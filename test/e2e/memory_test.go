@@ -136,7 +136,10 @@ func TestServersLiveWithLittleMemory(t *testing.T) {
 		t.Logf("%v; at most %v of %d MiB resident", l, peaks, *memoryLimit)
 	}
 	want := int64(*memoryTimes * float64(*memoryLimit<<20) / float64(*memoryMeta))
-	waitUntil(t, "more instances than fit into memory", time.Duration(*memoryTimes*float64(5*time.Minute)), func() bool {
+	if testing.Short() {
+		want /= 3 // still twice the cache
+	}
+	waitUntil(t, "the instances", time.Duration(*memoryTimes*float64(5*time.Minute)), func() bool {
 		return l.held.Load() >= want || l.failed.Load() > 0
 	})
 	observe()
