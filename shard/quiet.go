@@ -61,9 +61,10 @@ func (t *quietTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddress
 	}
 	f, heartbeat := t.follower(id), req.PrevLogEntry == 0
 	complete := req.LeaderCommitIndex >= req.PrevLogEntry
-	if heartbeat {
+	if heartbeat && !t.stall.ended(req.Term) {
 		t.hurry()
-	} else if complete && t.hold(f, req) {
+	}
+	if !heartbeat && complete && t.hold(f, req) {
 		*resp = raft.AppendEntriesResponse{RPCHeader: resp.RPCHeader, Term: req.Term, LastLog: req.PrevLogEntry, Success: true}
 		return nil
 	}

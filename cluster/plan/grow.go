@@ -33,9 +33,9 @@ func AdviseShards(s State) ShardAdvice {
 	why := "with " + count(shards, "shard") + " for " + count(nodes, "node") + ", "
 	switch replicas := shards * min(p.asked, nodes); {
 	case replicas < nodes:
-		why += count(nodes-shards, "node") + " can lead none, and " + count(nodes-replicas, "") + " can hold none"
+		why += count(nodes-shards, "node") + " cannot lead a shard, and " + count(nodes-replicas, "") + " cannot hold one"
 	case shards < nodes:
-		why += count(nodes-shards, "node") + " can lead none"
+		why += count(nodes-shards, "node") + " cannot lead a shard"
 	case replicas < 2*nodes && replicas%nodes != 0:
 		why += count(replicas%nodes, "node") + " must hold twice as much as the others"
 	default:

@@ -228,7 +228,7 @@ func (f *fakeCluster) command(t *testing.T, name string) string {
 		f.statusAnswer.ZoneRisks = []*spexv1.ZoneRisk{{Zone: "a", Shards: []uint32{0, 1, 2}, Why: "without zone a, the catalog and shards 1, 2 would have no majority"}}
 	case "few-shards":
 		f.statusAnswer.ShardAdvice = &spexv1.ShardAdvice{
-			Shards: 8, Why: "with 2 shards for 3 nodes, 1 node can lead none", Command: "spex cluster shards 8", Automatic: f.settingsLocked().GetAutoSplit(),
+			Shards: 8, Why: "with 2 shards for 3 nodes, 1 node cannot lead a shard", Command: "spex cluster shards 8", Automatic: f.settingsLocked().GetAutoSplit(),
 		}
 	case "diverge":
 		f.statusAnswer = healthyStatus()

@@ -79,8 +79,8 @@ const moveText = m => ({
 
 const sentence = text => name(`${text[0].toUpperCase()}${text.slice(1)}.`);
 
-const shardAdvice = advice => advice ? h('section', null, h('h2', null, 'Too few shards'), h('p', null, sentence(advice.why)),
-  h('div.aside', null, h('b', null, 'What to do'), h('span', null, advice.automatic ? 'The cluster will split them by itself. To do it now:' : 'Split them while the cluster runs:'), h('code', null, advice.command))) : null;
+const shardAdvice = advice => advice ? h('section', null, h('h2', null, 'Too few shards'),
+  h('p', null, sentence(advice.why), advice.automatic ? ' The cluster will split them by itself. To do it now: ' : ' Split them while the cluster runs: ', h('code', null, advice.command))) : null;
 
 const zones = status => h('section', null, h('h2', null, 'Zones'),
   status.zone_risks.length ? h('ul', null, status.zone_risks.map(r => h('li', null, sentence(r.why))))
