@@ -76,6 +76,10 @@ func (n *Node) addHashes(ctx context.Context, groups []*peerv1.GroupStatus) {
 		if views[i] == nil {
 			continue
 		}
+		if fsm.Undivided(views[i]) { // its hash cannot be compared
+			views[i].Release()
+			continue
+		}
 		index, sum, err := fsm.HashOf(boundedView{views[i], ctx})
 		views[i].Release()
 		if err == nil {

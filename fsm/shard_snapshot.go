@@ -26,13 +26,21 @@ func (s *Shard) Snapshot() Snapshot {
 	if err != nil {
 		return snapshot.NewView(s.applied, func(func(*statev1.Record) error) error { return err })
 	}
-	return pinnedSnapshot{s.view(records), records}
+	return pinnedSnapshot{s.view(records), records, s.lineage.dividing != nil}
 }
 
 // pinnedSnapshot is a snapshot whose records are in a view of the store.
 type pinnedSnapshot struct {
 	*snapshot.View
-	records *recordsView
+	records   *recordsView
+	undivided bool
+}
+
+// Undivided reports whether a view was taken between the entry of a split and Divide. Other replicas may have the divided
+// state at the same index.
+func Undivided(view Snapshot) bool {
+	p, ok := view.(pinnedSnapshot)
+	return ok && p.undivided
 }
 
 // Release implements Snapshot.
