@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -54,6 +55,9 @@ type Schedule struct {
 	// order within each round. A round has one fault for each service, and as many faults
 	// of nodes as there are nodes.
 	Seed uint64
+	// Shards, if the cluster has fewer, has it split shards until it has that number, which cannot be undone. Each fault
+	// comes just after a share of the splits has begun; with a Count of 0, after one split.
+	Shards int
 	// Tell is called with every fault when it begins and, with End set, when it has
 	// ended. It may be nil.
 	Tell func(Fault)
@@ -77,10 +81,8 @@ func (w *Workload) Inject(ctx context.Context, b Breaker, s Schedule) ([]Fault, 
 	if s.Tell == nil {
 		s.Tell = func(Fault) {}
 	}
-	for w.Acknowledged() == 0 && ctx.Err() == nil {
-		pause(ctx, wholePause)
-	}
-	plan := newPlanner(b, s)
+	w.awaitLoad(ctx)
+	plan, timing := newPlanner(b, s), rand.New(rand.NewPCG(s.Seed, 1))
 	var faults []Fault
 	if err := w.awaitWhole(ctx, s.Patience); err != nil {
 		return nil, fmt.Errorf("drill: nothing was broken: %w", err)
@@ -90,6 +92,9 @@ func (w *Workload) Inject(ctx context.Context, b Breaker, s Schedule) ([]Fault, 
 			break
 		}
 		st, _ := w.status(ctx) // the planner also works without a status
+		if err := w.splitBefore(ctx, s, n, timing); err != nil || ctx.Err() != nil {
+			return faults, err
+		}
 		f, err := w.fault(ctx, b, s, plan.next(leads(st)), st)
 		if errors.Is(err, errGivenUp) {
 			break
@@ -99,6 +104,13 @@ func (w *Workload) Inject(ctx context.Context, b Breaker, s Schedule) ([]Fault, 
 		}
 	}
 	return faults, nil
+}
+
+// awaitLoad waits for the first acknowledged write.
+func (w *Workload) awaitLoad(ctx context.Context) {
+	for w.Acknowledged() == 0 && ctx.Err() == nil {
+		pause(ctx, wholePause)
+	}
 }
 
 // leads counts the shards that each node leads according to a status.
@@ -165,15 +177,20 @@ const (
 	smallLag = 64
 )
 
-// awaitWhole waits until all nodes answer and all replicas have caught up. If ctx ends
-// first, that is no error.
+// awaitWhole waits until all nodes answer, the splits that the workload has asked for are
+// done, and all replicas have caught up. If ctx ends first, that is no error.
 func (w *Workload) awaitWhole(ctx context.Context, patience time.Duration) error {
 	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	why := "no node reports its status"
 	for {
 		if st, err := w.status(wait); err == nil {
-			if why = notWhole(st); why == "" {
+			have, want := int64(len(st.GetShards())), w.wantedShards.Load()
+			if why = notWhole(st); why == "" && have < want {
+				why = fmt.Sprintf("it has %d of %d shards", have, want)
+			}
+			if why == "" {
+				w.wholeShards.Store(have)
 				return nil
 			}
 		}

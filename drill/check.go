@@ -61,6 +61,10 @@ const (
 	// CheckReplicas: two replicas of a group have different states at one log index, or
 	// the replicas of a group could not be compared at the end (I8).
 	CheckReplicas = "replicas-differ"
+	// CheckListed: at the end, a list of all instances has one twice, lacks one that a read
+	// finds, or has one that a read does not find. So a split has left it in two shards, or
+	// in the wrong one.
+	CheckListed = "list-differs"
 	// CheckUnread: an instance could not be read at the end, so that it cannot be
 	// checked (I11).
 	CheckUnread = "not-readable"
@@ -70,7 +74,8 @@ const (
 func Checks() []string {
 	return []string{
 		CheckLinearizable, CheckUndecided, CheckLost, CheckTwice, CheckOrder, CheckGap, CheckInvented, CheckStale, CheckBack, CheckIndex,
-		CheckRetry, CheckDuplicate, CheckReuse, CheckVerdictChanged, CheckVerdictWrong, CheckVerdictMissing, CheckReplicas, CheckUnread,
+		CheckRetry, CheckDuplicate, CheckReuse, CheckVerdictChanged, CheckVerdictWrong, CheckVerdictMissing, CheckReplicas, CheckListed,
+		CheckUnread,
 	}
 }
 
@@ -159,7 +164,13 @@ func CheckWithin(h *History, f *Final, search time.Duration) *Verdict {
 	for _, what := range f.Disagreement {
 		v.Violations = append(v.Violations, Violation{Check: CheckReplicas, Detail: what})
 	}
+	if f.Unlisted != "" {
+		v.Violations = append(v.Violations, Violation{Check: CheckUnread, Detail: "the instances could not be listed at the end: " + f.Unlisted})
+	}
 	for _, in := range v.histories {
+		if why := in.misplaced(f.Listed); why != "" {
+			v.Violations = append(v.Violations, Violation{CheckListed, in.id, why})
+		}
 		if why, ok := f.Unreadable[in.id]; ok {
 			v.Violations = append(v.Violations, Violation{CheckUnread, in.id, why})
 		} else if in.final == nil {
@@ -169,6 +180,25 @@ func CheckWithin(h *History, f *Final, search time.Duration) *Verdict {
 	}
 	v.linearize(search)
 	return v
+}
+
+// misplaced compares the list at the end with the read at the end, and returns "" if they agree. A beginning or a deletion
+// that was never answered may take effect between the two.
+func (in *instanceHistory) misplaced(listed map[string][]uint32) string {
+	open := slices.ContainsFunc(in.sorted(), func(r *request) bool {
+		_, may := r.begin()
+		return may && r.answered() == nil && r.calls[0].Kind != Step
+	})
+	switch shards := listed[in.id]; {
+	case len(shards) > 1:
+		return fmt.Sprintf("the list at the end has it %d times, in the shards %v", len(shards), shards)
+	case listed == nil || in.final == nil || open || in.final.Exists == (len(shards) == 1):
+		return ""
+	case in.final.Exists:
+		return fmt.Sprintf("a read at the end finds it in shard %d, and the list lacks it", in.final.Shard)
+	default:
+		return fmt.Sprintf("the list at the end has it in shard %d, and a read does not find it", shards[0])
+	}
 }
 
 // linearize checks every instance with Porcupine, except those of probes. A probe's

@@ -354,6 +354,17 @@ var bad = []struct {
 		})
 	}, []string{CheckOrder, CheckLinearizable}},
 	{"replicas differ", func(s *story) { s.final.Disagreement = []string{"group 1"} }, []string{CheckReplicas}},
+	{"two shards have the instance", func(s *story) { s.final.Listed = map[string][]uint32{hero: {1, 2}} }, []string{CheckListed}},
+	{"no shard lists the instance", func(s *story) { s.final.Listed = map[string][]uint32{} }, []string{CheckListed}},
+	{"a shard lists a deleted instance", func(s *story) {
+		s.h.Operations = append(s.h.Operations, Operation{
+			Instance: hero, Kind: Delete, RequestID: "r8", Call: ms(300), Return: ms(310), Outcome: OK, Answer: Answer{Exists: true, Incarnation: incarnated, Seq: 5},
+		})
+		s.steps = nil
+		s.end()
+		s.final.Listed = map[string][]uint32{hero: {2}}
+	}, []string{CheckListed}},
+	{"nothing can be listed at the end", func(s *story) { s.final.Unlisted = "no leader" }, []string{CheckUnread}},
 	{"nothing can be read at the end", func(s *story) {
 		s.final.Instances, s.final.Unreadable = nil, map[string]string{hero: "no leader"}
 	}, []string{CheckUnread}},

@@ -9,7 +9,7 @@
 // the recorded calls:
 //
 //	w, err := drill.NewWorkload(drill.Config{Addresses: addresses})
-//	h, err := w.Run(ctx)      // meanwhile, Inject or a person breaks the cluster
+//	h, err := w.Run(ctx)      // meanwhile, Inject or a person breaks the cluster, or Split grows it
 //	final, err := w.Final(ctx)
 //	verdict := drill.Check(h, final)
 //

@@ -20,7 +20,7 @@ const (
 	finalPause = 100 * time.Millisecond
 )
 
-// Final reads every instance of the workload and compares the replicas of each group.
+// Final reads and lists every instance of the workload, and compares the replicas of each group.
 // Run must have ended, and the cluster should be whole again. Until ctx ends, Final
 // retries what it cannot read or compare, and waits for missing verdicts. It returns an
 // error only if the workload never ran.
@@ -56,6 +56,7 @@ func (w *Workload) Final(ctx context.Context) (*Final, error) {
 	}
 	close(next)
 	work.Wait()
+	f.Listed, f.Unlisted = w.listAll(ctx, f.Instances)
 	if w.cfg.SkipReplicas {
 		f.Skipped = []string{CheckReplicas}
 	} else {
@@ -80,6 +81,26 @@ func (w *Workload) readSettled(ctx context.Context, c *client.Client, id string)
 				return o.Answer, nil
 			}
 			return o.Answer, fmt.Errorf("not read in time: %s", o.Error)
+		}
+	}
+}
+
+// listAll returns the shards under which a list has each of the given instances, or why no list was complete.
+func (w *Workload) listAll(ctx context.Context, own map[string]Answer) (listed map[string][]uint32, why string) {
+	for {
+		listed, why = map[string][]uint32{}, ""
+		for in, err := range w.control.List(ctx, client.ListFilter{Spec: w.cfg.Spec, PageSize: client.MaxPage}) {
+			if err != nil {
+				why = err.Error()
+			} else if _, ok := own[in.GetId()]; ok {
+				listed[in.GetId()] = append(listed[in.GetId()], in.GetShard())
+			}
+		}
+		if why == "" {
+			return listed, ""
+		}
+		if pause(ctx, finalPause); ctx.Err() != nil {
+			return nil, why
 		}
 	}
 }

@@ -130,6 +130,8 @@ type History struct {
 	Probes []Operation `json:"probes,omitempty"`
 	// Duration is how long the clients made calls. The last answers may have come later.
 	Duration time.Duration `json:"duration_ns"`
+	// Growth is nil unless the workload has split shards.
+	Growth *Growth `json:"growth,omitempty"`
 }
 
 // Final is the state of every instance of a workload after the workload has ended.
@@ -140,6 +142,10 @@ type Final struct {
 	Instances map[string]Answer `json:"instances"`
 	// Unreadable maps the identifiers that could not be read to the reasons.
 	Unreadable map[string]string `json:"unreadable,omitempty"`
+	// Listed maps identifiers to the shards under which a list of all instances had them. It is nil without such a list,
+	// and Unlisted then says why it failed.
+	Listed   map[string][]uint32 `json:"listed"`
+	Unlisted string              `json:"unlisted,omitempty"`
 	// Disagreement describes the groups whose replicas have different states at the same
 	// log index; see Workload.Final.
 	Disagreement []string `json:"disagreement,omitempty"`

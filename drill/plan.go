@@ -78,8 +78,8 @@ func (s Schedule) Validate(b Breaker) error {
 	if len(b.Nodes())+len(services(b)) == 0 {
 		return errors.New("drill: the Breaker has no node and no service to break")
 	}
-	if s.Count < 0 || s.Hold < 0 || s.Settle < 0 || s.Patience < 0 {
-		return errors.New("drill: Schedule.Count, Hold, Settle or Patience is negative")
+	if s.Count < 0 || s.Hold < 0 || s.Settle < 0 || s.Patience < 0 || s.Shards < 0 {
+		return errors.New("drill: Schedule.Count, Hold, Settle, Patience or Shards is negative")
 	}
 	return nil
 }

@@ -15,7 +15,8 @@ import (
 // belongs to that shard.
 const maxProbeTries = 20
 
-// probe writes continually to one instance of each shard until ctx ends.
+// probe writes continually to one instance of each shard until ctx ends. A shard that a
+// split makes gets its probe once it has answered any call.
 func (w *Workload) probe(ctx context.Context) {
 	c, err := w.dial(ctx, 0, false)
 	if err != nil {
@@ -23,21 +24,24 @@ func (w *Workload) probe(ctx context.Context) {
 		return
 	}
 	defer c.Close()
-	shards := w.shards(ctx, c)
 	var work sync.WaitGroup
+	defer work.Wait()
 	found := map[uint32]bool{}
-	for n := 0; len(found) < shards && n < maxProbeTries*shards && ctx.Err() == nil; n++ {
-		o := w.probeInit(ctx, c, -1-n)
-		if o.Outcome != OK || found[o.Answer.Shard] {
+	for n, covered, shards := 0, 0, w.shards(ctx, c); ctx.Err() == nil; pause(ctx, w.cfg.ProbeEvery) {
+		if shards = max(shards, int(w.highestShard.Load())); shards == covered {
 			continue
 		}
-		found[o.Answer.Shard] = true
-		work.Go(func() { w.probeShard(ctx, c, o, shards) })
+		covered = shards
+		for end := n + maxProbeTries*shards; len(found) < shards && n < end && ctx.Err() == nil; n++ {
+			if o := w.probeInit(ctx, c, -1-n); o.Outcome == OK && !found[o.Answer.Shard] {
+				found[o.Answer.Shard] = true
+				work.Go(func() { w.probeShard(ctx, c, o) })
+			}
+		}
+		if len(found) < shards && ctx.Err() == nil {
+			w.cfg.Logger.Warn("outages are not measured on every shard: some shards have no probe", "shards", shards, "probes", len(found))
+		}
 	}
-	if len(found) < shards && ctx.Err() == nil {
-		w.cfg.Logger.Warn("outages are not measured on every shard: some shards have no probe", "shards", shards, "probes", len(found))
-	}
-	work.Wait()
 }
 
 // shards returns the number of shards. It asks until the cluster answers or ctx ends.
@@ -70,11 +74,11 @@ func (w *Workload) probeInit(ctx context.Context, c *client.Client, number int) 
 }
 
 // probeShard writes to an instance of one shard. It repeats each write until the cluster
-// acknowledges it.
-func (w *Workload) probeShard(ctx context.Context, c *client.Client, first Operation, shards int) {
-	for n := 1; ctx.Err() == nil; n++ {
+// acknowledges it. When a split moves the instance, it goes on with another one.
+func (w *Workload) probeShard(ctx context.Context, c *client.Client, first Operation) {
+	for n, moved := 1, false; ctx.Err() == nil; n++ {
 		pause(ctx, w.cfg.ProbeEvery)
-		for tries := maxProbeTries * shards; n%w.cfg.ProbeSteps == 0 && tries > 0 && ctx.Err() == nil; tries-- {
+		for tries := maxProbeTries * w.highestShard.Load(); (moved || n%w.cfg.ProbeSteps == 0) && tries > 0 && ctx.Err() == nil; tries-- {
 			if o := w.probeInit(ctx, c, first.Client); o.Outcome == OK && o.Answer.Shard == first.Answer.Shard {
 				first = o
 				break
@@ -85,6 +89,7 @@ func (w *Workload) probeShard(ctx context.Context, c *client.Client, first Opera
 			done := w.sendWrite(ctx, c, o)
 			w.addProbe(done)
 			if done.Outcome == OK || ctx.Err() != nil {
+				moved = done.Answer.Shard != first.Answer.Shard
 				break
 			}
 			pause(ctx, min(w.cfg.ProbeEvery, 50*time.Millisecond))
@@ -100,4 +105,5 @@ func (w *Workload) addProbe(o Operation) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.probes = append(w.probes, o)
+	w.noteShardLocked(o.Answer.Shard)
 }

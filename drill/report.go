@@ -30,6 +30,10 @@ type Report struct {
 	Latency        Latency
 	Unavailability []Unavailability
 	Outages        []Outage
+	// Growth is nil unless the drill has split shards. Moved counts the instances that went
+	// to another shard between two calls.
+	Growth *Growth
+	Moved  int
 	// Deviations has the deviations of other instances during the drill. Its ByFault has
 	// one element for each of Outages. Only a caller that watched these instances sets
 	// Deviations; otherwise it is nil.
@@ -58,6 +62,7 @@ func NewReport(h *History, v *Verdict, faults []Fault) *Report {
 		}
 	}
 	r.Latency = Latency{Quantile(took, 0.5), Quantile(took, 0.99), Quantile(took, 1)}
+	r.Growth, r.Moved = h.Growth, h.moved()
 	r.Outages = Outages(h, faults)
 	r.Unavailability = Unavailabilities(r.Outages)
 	if r.Incomplete = incomplete(faults); r.Incomplete == "" && len(v.Uncompared) > 0 {
@@ -91,6 +96,9 @@ func (r *Report) WriteText(w io.Writer) error {
 	fmt.Fprintf(&b, "  %d operations on %d instances: %d writes acknowledged, %d calls refused, %d outcomes unknown (%d to the end), %d retries\n",
 		c.Operations, c.Instances, c.Acknowledged, c.Refused, c.Unknown, c.Unresolved, c.Retries)
 	fmt.Fprintf(&b, "  acknowledged after %s (median), %s (99 %%), %s (worst)\n", rounded(r.Latency.P50), rounded(r.Latency.P99), rounded(r.Latency.Worst))
+	if g := r.Growth; g != nil {
+		fmt.Fprintf(&b, "  split from %d to %d shards: %d instances went to a new shard while they were in use\n", g.From, g.To, r.Moved)
+	}
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	if len(r.Outages) > 0 {
 		fmt.Fprint(t, "\nFAULT\tTARGET\tAT\tFOR\tWHOLE AFTER\tLED\tNO WRITE TO A SHARD FOR\n")

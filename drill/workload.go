@@ -127,7 +127,7 @@ func (c Config) withDefaults() (Config, error) {
 }
 
 // Workload is a number of clients that record their calls. Only one goroutine may use
-// it, except for Acknowledged, Since and Inject, which may be called while Run is under way.
+// it, except for Acknowledged, Since, Inject and Split, which may be called while Run is under way.
 type Workload struct {
 	cfg   Config
 	start time.Time
@@ -138,6 +138,12 @@ type Workload struct {
 	calls  atomic.Int64
 	acked  atomic.Int64
 	probed atomic.Int64 // how many identifiers the probes have tried
+
+	// firstShards is the number of shards before the first split, and wantedShards the number that the workload has asked
+	// for last; both are 0 without splits. wholeShards is the number when the cluster was last seen whole.
+	firstShards, wantedShards, wholeShards atomic.Int64
+	// highestShard is the highest shard that has answered a call.
+	highestShard atomic.Uint32
 
 	mu         sync.Mutex // guards the fields below
 	operations []Operation
@@ -264,7 +270,7 @@ func (w *Workload) Run(ctx context.Context) (*History, error) {
 	probes.Wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	h := &History{Start: w.start, Seed: w.cfg.Seed, Operations: w.operations, Probes: w.probes, Duration: <-ended}
+	h := &History{Start: w.start, Seed: w.cfg.Seed, Operations: w.operations, Probes: w.probes, Duration: <-ended, Growth: w.growth()}
 	for _, ops := range [][]Operation{h.Operations, h.Probes} {
 		slices.SortStableFunc(ops, func(a, b Operation) int { return cmp.Compare(a.Return, b.Return) })
 	}
@@ -281,6 +287,13 @@ func (w *Workload) add(ops ...Operation) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.operations = append(w.operations, ops...)
+	for i := range ops {
+		w.noteShardLocked(ops[i].Answer.Shard)
+	}
+}
+
+func (w *Workload) noteShardLocked(shard uint32) {
+	w.highestShard.Store(max(w.highestShard.Load(), shard))
 }
 
 // addInstance records an identifier, to be read at the end.

@@ -23,6 +23,8 @@ func TestDrillUsage(t *testing.T) {
 		"drill --dev=2":                    "use 3 to 9",
 		"drill --dev --faults isolate":     "--dev cannot isolate",
 		"drill --dev --fail-on-deviation":  "the cluster of --dev has none",
+		"drill --dev --split-to 8":         "begins with 8 shards",
+		"drill --split-to 1025":            "use at most 1024",
 		"drill --groups 0":                 "--groups 0",
 		"drill --hold -1s":                 "must not be negative",
 		"drill agent":                      "the token has 0 characters",

@@ -18,6 +18,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/ring"
 )
 
 type drillFlags struct {
@@ -30,6 +31,7 @@ type drillFlags struct {
 	tokenFile    string
 	ask          bool
 	dev, shards  int
+	splitTo      int
 	groups       int
 	clients      int
 	seed         uint64
@@ -63,6 +65,9 @@ isolated, one at a time: by agents that run on their machines (--agent), by you 
 terminal (--ask), or in a cluster that the command starts for the purpose (--dev).
 Without any of these flags nothing is broken, and the clients run for --duration.
 
+With --split-to the cluster splits shards meanwhile, some of them just before each fault.
+As with 'spex cluster shards', that cannot be undone.
+
 If no node of the cluster has the name of an agent, that agent breaks a service of yours.
 For each fault the report lists which of your instances deviated from their specification,
 from the beginning of the fault until --settle after everything ran again.
@@ -78,6 +83,7 @@ The drill breaks at most one node or service at a time, which a healthy cluster 
 It ends when the cluster is not whole again within --patience, or when a fault cannot be
 undone.`,
 		Example: `  spex drill --dev
+  spex drill --dev --shards 3 --split-to 9
   spex drill --agent n1=http://127.0.0.1:7391 --agent n2=http://127.0.0.1:7392 --token-file token --count 20
   spex drill --agent payment-2=http://127.0.0.1:7393 --token-file token --faults kill --settle 30s
   spex drill --ask --faults isolate --html drill.html`,
@@ -105,6 +111,7 @@ undone.`,
 	fl.IntVar(&f.dev, "dev", 0, "start a cluster of this `number` of processes here, and break its nodes")
 	fl.Lookup("dev").NoOptDefVal = "3"
 	fl.IntVar(&f.shards, "shards", 8, "`number` of shards of the cluster of --dev")
+	fl.IntVar(&f.splitTo, "split-to", 0, "split shards during the drill until the cluster has this `number`; they stay split")
 	fl.IntVar(&f.groups, "groups", 8, "`number` of groups of clients; each group shares one instance at a time")
 	fl.IntVar(&f.clients, "clients", drill.DefaultClients, "`number` of clients of a group")
 	fl.Uint64Var(&f.seed, "seed", 0, "`number` that decides what the clients do and which nodes are broken; default: a random one")
@@ -142,6 +149,10 @@ func (f *drillFlags) check() error {
 		return cli.Usagef("--fail-on-deviation is about your instances, and the cluster of --dev has none: use --agent or --ask")
 	case f.shards < 1 || f.shards > 64:
 		return cli.Usagef("--shards %d: use 1 to 64", f.shards)
+	case f.splitTo < 0 || f.splitTo > ring.MaxShards:
+		return cli.Usagef("--split-to %d: use at most %d", f.splitTo, ring.MaxShards)
+	case f.dev != 0 && f.splitTo != 0 && f.splitTo <= f.shards:
+		return cli.Usagef("--split-to %d: the cluster of --dev begins with %d shards: give a higher number, or fewer --shards", f.splitTo, f.shards)
 	case f.count < 0 || f.hold < 0 || f.settle < 0 || f.duration < 0 || f.patience <= 0:
 		return cli.Usagef("--count, --hold, --settle and --duration must not be negative, and --patience must be above zero")
 	case f.groups < 1 || f.groups > drill.MaxGroups:
@@ -163,7 +174,7 @@ func (f *drillFlags) check() error {
 // schedule returns the schedule of faults that the flags ask for. The function tell is called when a fault
 // begins and when it has ended.
 func (f *drillFlags) schedule(tell func(drill.Fault)) drill.Schedule {
-	s := drill.Schedule{Count: f.count, Hold: f.hold, Settle: f.settle, Patience: f.patience, Seed: f.seed, Tell: tell}
+	s := drill.Schedule{Count: f.count, Hold: f.hold, Settle: f.settle, Patience: f.patience, Seed: f.seed, Shards: f.splitTo, Tell: tell}
 	for _, k := range f.faults {
 		s.Kinds = append(s.Kinds, drill.FaultKind(k))
 	}
@@ -307,8 +318,15 @@ func runFaults(ctx context.Context, a *cli.App, w *drill.Workload, breaker drill
 		if f.duration == 0 || cut != nil {
 			stop()
 		}
+	} else if f.splitTo > 0 {
+		if cut = w.Split(run, f.splitTo, f.patience); cut != nil {
+			stop()
+		}
 	}
 	<-done
+	if cut == nil && err == nil && f.splitTo > 0 && (h.Growth == nil || h.Growth.To < f.splitTo) {
+		cut = fmt.Errorf("the drill ended before the cluster had %d shards: give it a longer --duration, and see 'spex cluster status'", f.splitTo)
+	}
 	return h, faults, cut, err
 }
 
@@ -340,7 +358,7 @@ func drillBreaker(ctx context.Context, a *cli.App, f *drillFlags) (drill.Breaker
 		}
 		return d, d.addresses(), d.close, nil
 	}
-	names, addrs, err := clusterNodes(ctx, a)
+	names, addrs, err := clusterNodes(ctx, a, f.splitTo)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -361,8 +379,8 @@ func drillBreaker(ctx context.Context, a *cli.App, f *drillFlags) (drill.Breaker
 }
 
 // clusterNodes asks the cluster for the names of its nodes. addrs are the given addresses and those at
-// which clients reach the other nodes.
-func clusterNodes(ctx context.Context, a *cli.App) (names, addrs []string, err error) {
+// which clients reach the other nodes. It refuses a cluster that has splitTo shards already.
+func clusterNodes(ctx context.Context, a *cli.App, splitTo int) (names, addrs []string, err error) {
 	if addrs, err = a.Addresses(); err != nil {
 		return nil, nil, err
 	}
@@ -370,6 +388,9 @@ func clusterNodes(ctx context.Context, a *cli.App) (names, addrs []string, err e
 		st, err := c.Status(ctx, false)
 		if err != nil {
 			return err
+		}
+		if have := len(st.GetShards()); splitTo != 0 && splitTo <= have {
+			return cli.Usagef("--split-to %d: the cluster has %d shards already: give a higher number", splitTo, have)
 		}
 		for _, n := range st.GetNodes() {
 			names = append(names, n.GetName())

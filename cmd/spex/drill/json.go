@@ -18,6 +18,7 @@ type ReportJSON struct {
 	P50Millis  float64              `json:"p50_ms"`             // median latency of acknowledged writes
 	P99Millis  float64              `json:"p99_ms"`             // its 99th percentile
 	MaxMillis  float64              `json:"max_ms"`             // its maximum
+	Splits     *drillSplitsJSON     `json:"splits"`             // null without `--split-to`
 	Faults     []drillFaultJSON     `json:"faults"`             // the faults, in order
 	Outages    []drillOutageJSON    `json:"outages"`            // the outages by kind of fault
 	Checks     []string             `json:"checks"`             // the names of the checks
@@ -36,6 +37,12 @@ type drillCountsJSON struct {
 	Unknown      int `json:"unknown"`      // writes with an unknown outcome
 	Unresolved   int `json:"unresolved"`   // requests whose outcome never became known
 	Retries      int `json:"retries"`      // calls with the request id of an earlier one
+}
+
+type drillSplitsJSON struct {
+	From  int `json:"from"`  // the number of shards before
+	To    int `json:"to"`    // the number of shards afterwards
+	Moved int `json:"moved"` // instances that went to a new shard while they were in use
 }
 
 type drillFaultJSON struct {
@@ -104,6 +111,9 @@ func drillReport(r *drill.Report) ReportJSON {
 		P50Millis: inMillis(r.Latency.P50), P99Millis: inMillis(r.Latency.P99), MaxMillis: inMillis(r.Latency.Worst),
 		Faults: []drillFaultJSON{}, Outages: []drillOutageJSON{}, Violations: []drillViolationJSON{},
 		Checks: r.Checks, Linearized: r.Linearized, Undecided: r.Undecided,
+	}
+	if g := r.Growth; g != nil {
+		out.Splits = &drillSplitsJSON{g.From, g.To, r.Moved}
 	}
 	if r.Deviations != nil {
 		out.Outside, out.Missing = drillFound(r.Deviations.Outside), cli.Optional(r.Deviations.Missing)
