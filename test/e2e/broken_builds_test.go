@@ -47,6 +47,8 @@ var breakCases = []breakCase{
 	{broken.AckBeforeCommit, 2, func(r *drillRun) { r.killLeaders(2) }, []string{drill.CheckLost, drill.CheckLinearizable}, true},
 	{broken.DedupeOff, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckTwice, drill.CheckRetry, drill.CheckLinearizable}, true},
 	{broken.MinIndexIgnored, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckBack, drill.CheckIndex}, false},
+	// Each shard splits once: at a second split, one that has stored instances of other slots may crash.
+	{broken.OwnershipIgnored, 4, func(r *drillRun) { r.split(8) }, []string{drill.CheckLinearizable}, true},
 	{broken.ReadsUnconfirmed, 1, func(r *drillRun) { r.pauseLeaders(3) }, []string{drill.CheckStale, drill.CheckLinearizable}, false},
 	{broken.TailLost, 2, func(r *drillRun) { r.killAll(1) }, []string{drill.CheckLost, drill.CheckLinearizable}, false},
 	{broken.VerdictTwice, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckVerdictChanged}, false},
@@ -128,7 +130,7 @@ func TestUnbrokenBuildIsNotAccused(t *testing.T) {
 		r.killLeaders(1)
 		r.pauseLeaders(1)
 		r.killAll(1)
-		r.writes(300)
+		r.split(4)
 	})
 	t.Logf("%+v", v.Counts)
 	if err := v.Err(); err != nil {
@@ -186,7 +188,7 @@ func runDrill(t *testing.T, breaks string, shards int, faults func(*drillRun)) *
 	for _, nd := range s.nodes {
 		s.awaitReady(nd, time.Minute)
 	}
-	w, err := drill.NewWorkload(drill.Config{Addresses: s.addresses(), Seed: uint64(time.Now().UnixNano()), Groups: 6, Clients: 4, Pinned: 3})
+	w, err := drill.NewWorkload(drill.Config{Addresses: s.addresses(), Seed: uint64(time.Now().UnixNano()), Groups: max(6, 3*shards), Clients: 4, Pinned: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -257,6 +259,14 @@ func (r *drillRun) writes(more int64) {
 			r.t.Fatalf("%d writes are acknowledged after 90 s, want %d", r.w.Acknowledged(), goal)
 		}
 		wait(20 * time.Millisecond)
+	}
+}
+
+// split splits shards until there are so many.
+func (r *drillRun) split(shards int) {
+	r.t.Helper()
+	if err := r.w.Split(r.t.Context(), shards, time.Minute); err != nil {
+		r.t.Fatal(err)
 	}
 }
 

@@ -302,6 +302,8 @@ type strike struct {
 	fault fault
 	hold  time.Duration
 	pause time.Duration // before it
+	// splits is how many splits of shards begin just before the fault or, if the fault stays, while it lasts.
+	splits int
 }
 
 // schedule draws different faults for a round, at least one of which changes leaders.

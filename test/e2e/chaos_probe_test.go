@@ -22,6 +22,7 @@ const probePace = 15 * time.Millisecond
 
 // probe writes to one shard, one step after the other, and records when each step was acknowledged.
 type probe struct {
+	// shard is the shard in which the instance began. A split may move it.
 	shard uint32
 	id    string
 	c     *client.Client
@@ -35,6 +36,7 @@ type probe struct {
 type ack struct {
 	sent, done time.Time
 	seq        uint64
+	shard      uint32
 }
 
 // probes has a probe for every shard.
@@ -42,6 +44,9 @@ type probes struct {
 	list []*probe
 	// nodes is the number of nodes at the start.
 	nodes int
+	// start begins an instance, and a probe for it unless its shard is among those given. It returns that shard.
+	start func(covered map[uint32]bool) uint32
+	t     *testing.T
 	stop  context.CancelFunc
 	work  sync.WaitGroup
 }
@@ -55,31 +60,57 @@ func startProbes(a *arena, spec string, shards int) *probes {
 func (s *servers) startProbes(spec string, shards int) *probes {
 	s.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
-	p := &probes{nodes: len(s.nodes), stop: stop}
+	p := &probes{nodes: len(s.nodes), t: s.t, stop: stop}
 	s.t.Cleanup(p.end)
-	admin := s.connect(s.nodes...)
-	seen := map[uint32]bool{}
-	setup, cancel := context.WithTimeout(ctx, 60*time.Second)
-	defer cancel()
-	for i := 0; len(seen) < shards; i++ {
-		if i == 50*shards {
-			s.t.Fatalf("after %d instances only the shards %v have one", i, seen)
-		}
-		id := fmt.Sprintf("probe-%d", i)
+	admin, begun := s.connect(s.nodes...), 0
+	p.start = func(covered map[uint32]bool) uint32 {
+		setup, cancel := context.WithTimeout(ctx, 60*time.Second)
+		defer cancel()
+		id := fmt.Sprintf("probe-%d", begun)
+		begun++
 		resp, err := admin.Init(setup, spec, id)
 		if err != nil {
 			s.t.Fatalf("init of a probe: %v", err)
 		}
-		if seen[resp.GetShard()] {
-			continue
+		if !covered[resp.GetShard()] {
+			one := &probe{shard: resp.GetShard(), id: id, c: s.connect(s.nodes...)}
+			p.list = append(p.list, one)
+			p.work.Go(func() { one.run(ctx) })
 		}
-		seen[resp.GetShard()] = true
-		p.list = append(p.list, &probe{shard: resp.GetShard(), id: id, c: s.connect(s.nodes...)})
+		return resp.GetShard()
 	}
-	for _, one := range p.list {
-		p.work.Go(func() { one.run(ctx) })
-	}
+	p.cover(shards)
 	return p
+}
+
+// cover waits until each of this many shards has a probe, also if they have yet to be split off.
+func (p *probes) cover(shards int) {
+	p.t.Helper()
+	for deadline := time.Now().Add(2 * recovery); ; {
+		covered := map[uint32]bool{}
+		for _, one := range p.list {
+			covered[one.present()] = true
+		}
+		if len(covered) >= shards {
+			return
+		}
+		if time.Now().After(deadline) {
+			p.t.Fatalf("only the shards %v of %d have a probe", covered, shards)
+		}
+		if covered[p.start(covered)] {
+			wait(probePace)
+		}
+	}
+}
+
+// present returns the shard that acknowledged the last write.
+func (p *probe) present() uint32 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.acked) == 0 {
+		return p.shard
+	}
+	return p.acked[len(p.acked)-1].shard
 }
 
 // end stops the probes and waits for them. It may be called twice.
@@ -123,7 +154,7 @@ func (p *probe) run(ctx context.Context) {
 			return
 		}
 		seq, request = seq+1, ""
-		p.acked = append(p.acked, ack{sent, time.Now(), seq})
+		p.acked = append(p.acked, ack{sent, time.Now(), seq, resp.GetShard()})
 		p.mu.Unlock()
 		select {
 		case <-ctx.Done():

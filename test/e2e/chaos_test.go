@@ -22,6 +22,7 @@ var (
 	chaosSeeds  = flag.Int("chaos.seeds", 4, "seeds of TestChaos, and of each break in TestChaosSeesBrokenBuilds; -parallel sets how many run concurrently")
 	chaosSeed   = flag.Uint64("chaos.seed", 1, "the first seed of TestChaos")
 	chaosFault  = flag.String("chaos.fault", "", "the only fault that TestChaos injects, again and again; empty: the seed chooses the faults")
+	chaosSplits = flag.Bool("chaos.splits", true, "TestChaos splits shards during its faults; turn it off to measure the faults alone")
 	chaosRecord = flag.String("chaos.record", "", "file to which every measured fault is appended as a line of JSON")
 )
 
@@ -81,8 +82,8 @@ type round struct {
 	// timers are instances whose deadlines pass during the faults.
 	timers *timers
 	begin  time.Time
-	// copies is the number of replicas of each shard.
-	copies int
+	// shards is the number of shards that the cluster has or was asked for, and copies the number of replicas of each.
+	shards, copies int
 	// walkers teach a model that is sealed during the round; nil if no fault seals a model.
 	walkers *walkers
 	// stranger is the host for nodes of other clusters, and strangers the number of such nodes so far.
@@ -122,7 +123,7 @@ func chaosRound(t *testing.T, seed uint64, only *fault) {
 	case 1:
 		nodes, shards, copies = 5, 3, 5
 	}
-	r := &round{seed: seed, rng: rng, begin: time.Now(), copies: copies, leads: leads{map[uint32]string{}, map[uint32]bool{}}}
+	r := &round{seed: seed, rng: rng, begin: time.Now(), shards: shards, copies: copies, leads: leads{map[uint32]string{}, map[uint32]bool{}}}
 	list := schedule(rng, nodes, copies, chaosLength)
 	last := frozenStrike(rng, nodes, copies)
 	if only != nil {
@@ -134,6 +135,9 @@ func chaosRound(t *testing.T, seed uint64, only *fault) {
 		if only.everywhere {
 			r.copies = nodes
 		}
+	}
+	if *chaosSplits {
+		list[0].splits, list[2].splits, last.splits = 1, 1, 2
 	}
 	r.a = newArena(t, nodes, "--shards", fmt.Sprint(shards), "--replicas", fmt.Sprint(r.copies))
 	r.note("%d nodes and %d shards of %d replicas serve", nodes, shards, r.copies)
@@ -170,6 +174,11 @@ func (r *round) strike(s strike) {
 	r.a.t.Helper()
 	r.timers.add(r.a.t, 3)
 	wait(s.pause)
+	if s.splits > 0 {
+		r.timers.add(r.a.t, 12)
+		r.askForShards(s.splits)
+		wait(s.pause / 10) // so that the faults hit different stages
+	}
 	from := time.Now()
 	r.note("%s for %s", s.fault.name, s.hold.Round(time.Millisecond))
 	heal := s.fault.inject(r, s.hold)
@@ -185,6 +194,9 @@ func (r *round) strike(s strike) {
 	over := time.Now()
 	healed := r.probe.await(r.a.t, over, recovery, fmt.Sprintf("seed %d: %s has ended", r.seed, s.fault.name))
 	r.record(s, from, over.Sub(from), healed, false)
+	if s.splits > 0 {
+		r.awaitShards()
+	}
 	r.noteLeaders()
 }
 
@@ -202,6 +214,10 @@ func (r *round) freeze(s strike) {
 	wait(time.Second)
 	r.probe.await(r.a.t, time.Now(), recovery, fmt.Sprintf("seed %d: %s lasts still", r.seed, s.fault.name))
 	r.record(s, from, time.Since(from), went, true)
+	if s.splits > 0 {
+		r.askForShards(s.splits)
+		r.awaitShards()
+	}
 	heal()
 	r.probe.await(r.a.t, time.Now(), recovery, fmt.Sprintf("seed %d: all is healed", r.seed))
 	r.noteLeaders()
@@ -279,6 +295,7 @@ func (r *round) check() *drill.Verdict {
 	}
 	r.timers.check(t)
 	r.timers.checkLate(t, r.probe)
+	r.checkCounts(ctx)
 	r.checkOneCluster()
 	r.a.checkAlive()
 	// Every node still stops on SIGTERM.

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -21,12 +23,15 @@ type timers struct {
 	stop context.CancelFunc
 	done chan struct{} // closed when the watch has ended
 
-	// want has the reports that are due, by kind, instance, incarnation and step. Only the test's
-	// goroutine uses it.
-	want map[string]bool
-	made int
+	// stopAdding ends what keepAdding has begun.
+	stopAdding func()
 
-	mu       sync.Mutex // guards the fields below
+	mu sync.Mutex // guards the fields below
+	// want has the reports that are due, by kind, instance, incarnation and step, with the shard in which the instance
+	// began. moved counts those that came from another shard.
+	want     map[string]uint32
+	made     int
+	moved    int
 	seen     map[string]string
 	received []timedReport
 	err      error
@@ -91,9 +96,12 @@ func (w *timers) checkLate(t *testing.T, p *probes) {
 	for _, one := range p.list {
 		one.mu.Lock()
 		for _, a := range one.acked {
-			acked[one.shard] = append(acked[one.shard], a.done)
+			acked[a.shard] = append(acked[a.shard], a.done)
 		}
 		one.mu.Unlock()
+	}
+	for _, times := range acked { // after a split, a shard may have had several probes
+		slices.SortFunc(times, time.Time.Compare)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -121,7 +129,7 @@ func startTimers(a *arena) *timers {
 	a.t.Helper()
 	applyText(a.t, a.servers, timed)
 	ctx, stop := context.WithCancel(context.Background())
-	w := &timers{c: a.connect(a.nodes...), stop: stop, done: make(chan struct{}), want: map[string]bool{}, seen: map[string]string{}}
+	w := &timers{c: a.connect(a.nodes...), stop: stop, done: make(chan struct{}), want: map[string]uint32{}, stopAdding: func() {}, seen: map[string]string{}}
 	a.t.Cleanup(w.end)
 	go func() {
 		defer close(w.done)
@@ -157,6 +165,12 @@ func (w *timers) noteReport(ctx context.Context, r client.Report, err error) {
 	if first, again := w.seen[key]; again && first != id {
 		w.err = errors.Join(w.err, fmt.Errorf("%s was reported as %s and as %s", key, first, id))
 	}
+	if rest, pruned := strings.CutPrefix(key, "PRUNED"); pruned && w.seen["TIMEOUT"+rest] == "" {
+		w.err = errors.Join(w.err, fmt.Errorf("%s was reported before its timeout", key))
+	}
+	if began := w.want[key]; began != 0 && began != r.GetShard() {
+		w.moved++
+	}
 	w.seen[key] = id
 	w.received = append(w.received, timedReport{key, r.GetShard(), r.GetDeadline().AsTime(), r.GetTime().AsTime()})
 	if r.GetTime().AsTime().Before(r.GetDeadline().AsTime()) {
@@ -167,19 +181,47 @@ func (w *timers) noteReport(ctx context.Context, r client.Report, err error) {
 // add begins n instances that take no step. Each must time out once, and then be pruned.
 func (w *timers) add(t *testing.T, n int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), recovery)
-	defer cancel()
 	for range n {
-		w.made++
-		id := fmt.Sprintf("timed-%d", w.made)
-		resp, err := w.c.Init(ctx, "timed", id)
-		if err != nil {
-			t.Fatalf("init %s: %v", id, err)
-		}
-		for _, kind := range []string{"TIMEOUT", "PRUNED"} {
-			w.want[fmt.Sprintf("%s %s#%d/1", kind, id, resp.GetIncarnation())] = true
+		if err := w.addOne(); err != nil {
+			t.Fatal(err)
 		}
 	}
+}
+
+func (w *timers) addOne() error {
+	ctx, cancel := context.WithTimeout(context.Background(), recovery)
+	defer cancel()
+	w.mu.Lock()
+	w.made++
+	id := fmt.Sprintf("timed-%d", w.made)
+	w.mu.Unlock()
+	resp, err := w.c.Init(ctx, "timed", id)
+	if err != nil {
+		return fmt.Errorf("init %s: %w", id, err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, kind := range []string{"TIMEOUT", "PRUNED"} {
+		w.want[fmt.Sprintf("%s %s#%d/1", kind, id, resp.GetIncarnation())] = resp.GetShard()
+	}
+	return nil
+}
+
+// keepAdding begins such instances until stopAdding is called, so that deadlines are pending at any moment.
+func (w *timers) keepAdding() {
+	ctx, stop := context.WithCancel(context.Background())
+	var work sync.WaitGroup
+	work.Go(func() {
+		for ; ctx.Err() == nil; wait(40 * time.Millisecond) {
+			if err := w.addOne(); err != nil {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				w.err = errors.Join(w.err, err)
+				return
+			}
+		}
+	})
+	w.stopAdding = func() { stop(); work.Wait() }
 }
 
 // check waits until all due reports have arrived and the watch is quiet. Any other report is an
@@ -202,7 +244,7 @@ func (w *timers) check(t *testing.T) {
 		}
 		quiet, odd := w.quiet >= quietBeats, w.err
 		for key := range w.seen {
-			if !w.want[key] {
+			if w.want[key] == 0 {
 				odd = errors.Join(odd, fmt.Errorf("%s was reported and is not due", key))
 			}
 		}
@@ -225,6 +267,7 @@ func (w *timers) check(t *testing.T) {
 
 // end ends the watch. It may be called twice.
 func (w *timers) end() {
+	w.stopAdding()
 	w.stop()
 	<-w.done
 }

@@ -36,6 +36,7 @@ type drillReport struct {
 	Violations []struct {
 		Check string `json:"check"`
 	} `json:"violations"`
+	Splits  struct{ From, To int }
 	Outside *drillFound `json:"deviations_outside"`
 	Missing *string     `json:"deviations_missing"`
 }
@@ -108,16 +109,19 @@ func (r *drillReport) checkHeld(t *testing.T, kinds ...drill.FaultKind) {
 	}
 }
 
-// TestDrillDev: `spex drill --dev` starts a cluster, causes faults, finds no violation, and removes
-// everything again.
+// TestDrillDev: `spex drill --dev` starts a cluster, causes faults while shards split, finds no
+// violation, and removes everything again.
 func TestDrillDev(t *testing.T) {
 	html := filepath.Join(t.TempDir(), "drill.html")
-	r := startSpex(t, os.Environ(), "drill", "--dev", "--shards", "4", "--groups", "4", "--count", "2", "--hold", "1s", "--settle", "500ms", "--html", html, "-o", "json").wait()
+	r := startSpex(t, os.Environ(), "drill", "--dev", "--shards", "2", "--split-to", "5", "--groups", "4", "--count", "2", "--hold", "1s", "--settle", "500ms", "--html", html, "-o", "json").wait()
 	if r.code != 0 {
 		t.Fatalf("exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	report := decode[drillReport](t, r.stdout)
 	report.checkHeld(t, drill.Kill, drill.Pause)
+	if s := report.Splits; s.From != 2 || s.To != 5 {
+		t.Errorf("the splits: %+v", s)
+	}
 	if page, err := os.ReadFile(html); err != nil || !strings.Contains(string(page), "kill "+report.Faults[0].Node) {
 		t.Errorf("the picture: %v", err)
 	}

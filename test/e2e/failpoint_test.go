@@ -142,6 +142,9 @@ func TestEveryFailpointHasAWindow(t *testing.T) {
 	for _, w := range installWindows {
 		armed[w.name] = true
 	}
+	for _, stage := range splitStages() {
+		armed[stage] = true
+	}
 	for _, p := range failpoint.Points() {
 		if !armed[p.Name] {
 			t.Errorf("no test has a window for the failpoint %s", p.Name)

@@ -21,7 +21,8 @@ const releasedBinaries = "SPEX_E2E_RELEASED"
 // TestRollingUpgrade upgrades the nodes of a cluster one after another, during drills.
 // Nodes of both releases work together in between, in every share, and clients of both reach both. As the
 // servers hold the upgrade, a node can go back to the earlier release until somebody finishes it.
-// The replicas agree in every mixture, and steps keep their verdicts.
+// The replicas agree in every mixture, and steps keep their verdicts. Then the cluster splits its shards,
+// under a drill of the earlier release.
 func TestRollingUpgrade(t *testing.T) {
 	released := filepath.SplitList(os.Getenv(releasedBinaries))
 	if len(released) == 0 {
@@ -118,6 +119,8 @@ func upgradeFrom(t *testing.T, old string) {
 	for range 12 {
 		wallets.fill(c)
 	}
+	splitUnder(s, old)
+	permits.checkStored()
 	s.awaitAgreement(time.Minute)
 	// A node that reads the entries of both levels again arrives at the same state.
 	s.kill(s.nodes[1])
@@ -125,4 +128,32 @@ func upgradeFrom(t *testing.T, old string) {
 	s.awaitReady(s.nodes[1], time.Minute)
 	wallets.check(c)
 	s.awaitAgreement(time.Minute)
+}
+
+// splitUnder splits shards while a program of an earlier release writes and reads. None of its calls fails.
+func splitUnder(s *servers, old string) {
+	t := s.t
+	running := startCommand(t, old, os.Environ(), "drill", "--addr", strings.Join(s.addresses(), ","), "--namespace", "earlier", "--duration", "5s", "--groups", "4", "--keep", "-o", "json")
+	earlier, err := client.Dial(t.Context(), client.Options{Addresses: s.addresses(), Namespace: "earlier"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer earlier.Close()
+	shardsInUse := func() (highest uint32) {
+		for in := range earlier.List(t.Context(), client.ListFilter{}) {
+			highest = max(highest, in.GetShard())
+		}
+		return highest
+	}
+	for n := 0; shardsInUse() == 0 && n < 600; n++ {
+		wait(50 * time.Millisecond)
+	}
+	s.spex("cluster", "shards", "7", "--wait")
+	r := running.wait()
+	if r.code != 0 {
+		t.Fatalf("the released drill during splits: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
+	}
+	if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 || report.Counts.Unknown > 0 || shardsInUse() <= 4 {
+		t.Errorf("the released drill during splits: %+v; the highest shard with its instances is %d", report, shardsInUse())
+	}
 }
