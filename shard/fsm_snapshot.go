@@ -187,7 +187,7 @@ func (p pinned) Persist(sink raft.SnapshotSink) (err error) {
 	}
 	var to io.Writer = sink
 	if _, marks := p.view.(markerView); !marks {
-		to = newPacedWriter(sink, p.adapter.turns, p.adapter.ctx.Done())
+		to = untilMarkers{newPacedWriter(sink, p.adapter.turns, p.adapter.ctx.Done()), p.adapter}
 	}
 	size, err := p.view.WriteTo(to)
 	if err != nil {

@@ -96,7 +96,8 @@ func (g *Group) takeSnapshot() error {
 	if g.adapter.haltCause() != nil {
 		return g.haltedError(true)
 	}
-	if g.adapter.marker() == nil {
+	full := g.adapter.marker() == nil
+	if full {
 		select {
 		case g.cfg.turns.token <- struct{}{}:
 			defer func() { <-g.cfg.turns.token }()
@@ -109,6 +110,9 @@ func (g *Group) takeSnapshot() error {
 	}
 	start := g.cfg.Now()
 	err := g.raft.Snapshot().Error()
+	if err != nil && full && g.adapter.marker() != nil { // see untilMarkers
+		err = g.raft.Snapshot().Error()
+	}
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}

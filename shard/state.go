@@ -3,6 +3,7 @@ package shard
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -88,6 +89,19 @@ func (r *fsmAdapter) marker() []byte {
 		return nil
 	}
 	return r.state.Marker()
+}
+
+// untilMarkers writes a full snapshot, and gives up when the feature level has risen and a marker will do.
+type untilMarkers struct {
+	w       io.Writer
+	adapter *fsmAdapter
+}
+
+func (u untilMarkers) Write(p []byte) (int, error) {
+	if u.adapter.marker() != nil {
+		return 0, errors.New("a marker takes the place of this snapshot")
+	}
+	return u.w.Write(p)
 }
 
 // markerView is a marker as a view of the state.

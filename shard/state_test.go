@@ -100,6 +100,32 @@ func TestBackToTheOldReleaseAndForwardAgain(t *testing.T) {
 	}
 }
 
+// risingSnapshots calls rise when a snapshot begins.
+type risingSnapshots struct {
+	raft.SnapshotStore
+	rise func()
+}
+
+func (s risingSnapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
+	s.rise()
+	return s.SnapshotStore.Create(v, index, term, c, at, t)
+}
+
+func TestAFullSnapshotIsAbandonedWhenTheLevelRises(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newStateCluster(t, fsm.LevelDisk-1, nil, "a")
+		n := c.nodes["a"]
+		n.stores.Snapshots = risingSnapshots{n.stores.Snapshots, func() {
+			n.group.SetFeatureLevel(fsm.LevelDisk)
+			time.Sleep(time.Second)
+		}}
+		c.snapshot(c.form())
+		if kind, _ := newest(t, n.stores); kind != "marker" {
+			t.Errorf("the group has written a %s", kind)
+		}
+	})
+}
+
 // slowCopies holds each copy up until the test lets it pass.
 type slowCopies struct {
 	testTransport
