@@ -18,7 +18,7 @@ func TestRoomForReplicas(t *testing.T) {
 		}
 		return groups
 	}
-	big := map[groupKey]*peerv1.GroupStatus{{"n1", 1}: {Instances: 1_000_000}}
+	big := map[groupKey]*peerv1.GroupStatus{{"n1", 1}: {Instances: 1_600_000}}
 	tests := []struct {
 		name    string
 		answer  *peerv1.StatusResponse

@@ -161,7 +161,7 @@ type copyTransport struct {
 func (t copyTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	size, estimated := req.Size, req.Size == UnknownSize
 	if estimated {
-		size = t.cfg.Stores.State.Bytes() * 7 / 4 // as measured for orders: a snapshot is not compressed
+		size = t.cfg.Stores.State.Bytes() * 9 / 4 // as measured for orders: a snapshot is not compressed
 	}
 	t.holds.begin(id, req.LastLogIndex)
 	// The follower stores the snapshot, and then makes its state of it.

@@ -214,6 +214,7 @@ var hostileCommands = map[string][]string{
 	"spex cluster remove":       {"n1"},
 	"spex cluster resume":       {},
 	"spex cluster settings":     {},
+	"spex cluster shards":       {},
 	"spex cluster shrink":       {"--to", "1"},
 	"spex cluster status":       {"--state-hash"},
 	"spex cluster transfer":     {"1", "n1"},

@@ -149,6 +149,14 @@ func (b *fakeBackend) CountInstances(ctx context.Context, r *spexv1.CountInstanc
 	return fakeAnswer(b.enter(ctx, "CountInstances", r), &spexv1.CountInstancesResponse{})
 }
 
+func (b *fakeBackend) GetShards(ctx context.Context, r *spexv1.GetShardsRequest) (*spexv1.GetShardsResponse, error) {
+	return fakeAnswer(b.enter(ctx, "GetShards", r), &spexv1.GetShardsResponse{})
+}
+
+func (b *fakeBackend) SetShards(ctx context.Context, r *spexv1.SetShardsRequest) (*spexv1.SetShardsResponse, error) {
+	return fakeAnswer(b.enter(ctx, "SetShards", r), &spexv1.SetShardsResponse{})
+}
+
 func (b *fakeBackend) DeleteMatching(ctx context.Context, r *spexv1.DeleteMatchingRequest) (*spexv1.DeleteMatchingResponse, error) {
 	return fakeAnswer(b.enter(ctx, "DeleteMatching", r), &spexv1.DeleteMatchingResponse{Deleted: 3, NextPageToken: "next"})
 }
