@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/fsm"
 )
 
@@ -119,7 +120,7 @@ func upgradeFrom(t *testing.T, old string) {
 	for range 12 {
 		wallets.fill(c)
 	}
-	splitUnder(s, old)
+	splitUnder(s, old, permits.level)
 	permits.checkStored()
 	s.awaitAgreement(time.Minute)
 	// A node that reads the entries of both levels again arrives at the same state.
@@ -130,8 +131,9 @@ func upgradeFrom(t *testing.T, old string) {
 	s.awaitAgreement(time.Minute)
 }
 
-// splitUnder splits shards while a program of an earlier release writes and reads. None of its calls fails.
-func splitUnder(s *servers, old string) {
+// splitUnder splits shards while a program of an earlier release, with that feature level, writes and reads. None of its
+// calls fails.
+func splitUnder(s *servers, old string, level uint32) {
 	t := s.t
 	running := startCommand(t, old, os.Environ(), "drill", "--addr", strings.Join(s.addresses(), ","), "--namespace", "earlier", "--duration", "5s", "--groups", "4", "--keep", "-o", "json")
 	earlier, err := client.Dial(t.Context(), client.Options{Addresses: s.addresses(), Namespace: "earlier"})
@@ -150,10 +152,17 @@ func splitUnder(s *servers, old string) {
 	}
 	s.spex("cluster", "shards", "7", "--wait")
 	r := running.wait()
-	if r.code != 0 {
+	if r.code != 0 && r.code != 1 {
 		t.Fatalf("the released drill during splits: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
-	if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 || report.Counts.Unknown > 0 || shardsInUse() <= 4 {
+	report := decode[drillReport](t, r.stdout)
+	for _, v := range report.Violations {
+		// The drill of 2ceab11 expects that a retry with another event time is refused, which later releases accept.
+		if level >= 3 || v.Check != drill.CheckReuse {
+			t.Fatalf("the released drill during splits has found a violation: %s", r.stdout)
+		}
+	}
+	if report.Counts.Acknowledged < 100 || report.Counts.Unknown > 0 || shardsInUse() <= 4 {
 		t.Errorf("the released drill during splits: %+v; the highest shard with its instances is %d", report, shardsInUse())
 	}
 }
