@@ -23,6 +23,7 @@ plugins:
       - spex.state.v1.InstanceRecord
       - spex.state.v1.HistoryRecord
       - spex.state.v1.WindowRecord
+      - spex.state.v1.ReportRecord
   # The gateway is a package of its own, so that clients do not inherit it.
   - local: [go, tool, -modfile=tools/go.mod, protoc-gen-grpc-gateway]
     out: proto/gateway

@@ -18,8 +18,8 @@ import (
 
 // checkRules applies rules and timeouts of states to the step that was just added to an instance.
 func (s *Shard) checkRules(p *specState, key Key, in *instance, req *request) {
-	st := s.ruleStep(p, in, in.seq, req)
-	s.takeResult(p, key, in, p.ruleSet.Check(in.rules, &st))
+	s.checked = s.ruleStep(p, in, in.seq, req)
+	s.takeResult(p, key, in, p.ruleSet.Check(in.rules, &s.checked))
 	if in.rules.GetEventClock() && req.quietUntil != 0 {
 		s.takeResult(p, key, in, p.ruleSet.Expire(in.rules, req.quietUntil))
 	}

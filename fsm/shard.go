@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/stage"
 	"github.com/spexio/spex/fsm/tally"
 	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -61,6 +62,8 @@ type Shard struct {
 	lastLevel uint32
 	// migrationWork is what migrations have cost in this entry; see maxEntryWork.
 	migrationWork int
+	// checked is the step that rules look at. It is here to spare each step an allocation.
+	checked rules.Step
 	// activity is no part of the state.
 	activity activities
 }

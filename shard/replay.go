@@ -5,8 +5,8 @@ import "sync"
 const (
 	// replayBytes bounds the log that a host applies again after a crash, for all its groups with markers together. A
 	// command counts as commandBytes more than its size: after a restart it first reads its instance from disk. So the
-	// bound is about 45,000 steps, or a few seconds of processor time.
-	replayBytes  = 24 << 20
+	// bound is about 75,000 steps, or a few seconds of processor time.
+	replayBytes  = 40 << 20
 	commandBytes = 400
 )
 

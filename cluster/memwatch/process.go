@@ -54,6 +54,8 @@ const (
 	// collectShare of the time.
 	collectPause = 10 * time.Second
 	collectShare = 50
+	// arenaBytes is the memory for which the C library gets one more pool. More pools let more threads allocate at once.
+	arenaBytes = 16 << 30
 	// searchEvery is how often a Process looks whether its limit has changed.
 	searchEvery = 5 * time.Second
 )
@@ -66,6 +68,7 @@ func NewProcess(limit Limit) *Process {
 		p.samples[i].Name = name
 	}
 	if limit.Bytes > 0 {
+		limitArenas(1 + int(limit.Bytes/arenaBytes))
 		p.steer(p.read())
 	}
 	return p

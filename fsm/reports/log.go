@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/tidwall/btree"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -71,7 +70,7 @@ func (l *Log) put(r *statev1.ReportRecord) class {
 }
 
 func encode(r *statev1.ReportRecord) entry {
-	raw, _ := proto.Marshal(r) // never fails: every string comes from another message
+	raw, _ := r.MarshalVT() // never fails
 	return entry{id: r.GetId(), time: r.GetTime(), kind: r.GetKind(), raw: string(raw)}
 }
 
@@ -83,7 +82,7 @@ func (e entry) report() *statev1.ReportRecord {
 		return r
 	}
 	r := &statev1.ReportRecord{}
-	_ = proto.Unmarshal([]byte(e.raw), r) // never fails: put has encoded it
+	_ = r.UnmarshalVT([]byte(e.raw)) // never fails: put has encoded it
 	return r
 }
 

@@ -64,6 +64,10 @@ func appendText(b []byte, s string) []byte { return append(utf8.AppendRune(b, ru
 
 // next removes the first text and returns it.
 func (t *texts) next() string {
+	if s := *t; s != "" && s[0] < utf8.RuneSelf && int(s[0]) < len(s) {
+		*t = s[1+s[0]:]
+		return string(s[1 : 1+s[0]])
+	}
 	n, size := utf8.DecodeRuneInString(string(*t))
 	end := min(size+int(n), len(*t))
 	first := (*t)[size:end]

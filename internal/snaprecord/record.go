@@ -11,12 +11,13 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// A snapshot has millions of records of three kinds, which have the faster codecs of vtprotobuf. These write maps in any order,
-// so the three must have none. The constants are their fields in a Record.
+// A snapshot has millions of records of three kinds, and every checkpoint thousands of reports. They have the faster codecs of
+// vtprotobuf. These write maps in any order, so the four must have none. The constants are their fields in a Record.
 const (
 	fieldInstance = 7
 	fieldHistory  = 8
 	fieldWindow   = 9
+	fieldReport   = 12
 )
 
 // Append appends the encoding of r, which is the same on every replica.
@@ -28,6 +29,8 @@ func Append(b []byte, r *statev1.Record) ([]byte, error) {
 		return codec.AppendField(b, fieldHistory, kind.History)
 	case *statev1.Record_Window:
 		return codec.AppendField(b, fieldWindow, kind.Window)
+	case *statev1.Record_Report:
+		return codec.AppendField(b, fieldReport, kind.Report)
 	}
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, r)
 }

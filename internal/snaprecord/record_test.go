@@ -13,7 +13,7 @@ import (
 
 // Replicas of different releases compare the hashes of their snapshots.
 func TestRecordsHaveTheBytesOfPackageProto(t *testing.T) {
-	for _, field := range []protoreflect.FieldNumber{fieldInstance, fieldHistory, fieldWindow} {
+	for _, field := range []protoreflect.FieldNumber{fieldInstance, fieldHistory, fieldWindow, fieldReport} {
 		r := &statev1.Record{}
 		f := r.ProtoReflect().Descriptor().Fields().ByNumber(field)
 		filled.Field(r, f, "")

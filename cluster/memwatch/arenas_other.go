@@ -1,0 +1,5 @@
+//go:build !linux || !cgo
+
+package memwatch
+
+func limitArenas(int) {}
