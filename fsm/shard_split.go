@@ -62,7 +62,11 @@ func (s *Shard) Divide(id uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	split := proto.CloneOf(s.lineage.dividing)
-	split.LastReport = s.reports.Last()
+	// A shard that was recovered may repeat a split that it has lost, together with the last reports before it. Watches wait for their ids.
+	numbers := s.reports.Numbers()
+	split.LastReport = max(split.GetLastReport(), s.reports.Last())
+	numbers.Next = split.GetLastReport() + 1
+	s.reports.SetNumbers(numbers)
 	if id == split.GetChild() {
 		s.lineage = lineage{origin: split}
 		s.leaveToParent()

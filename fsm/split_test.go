@@ -207,3 +207,14 @@ func TestChildInheritsAcknowledgements(t *testing.T) {
 		t.Fatalf("the shards %v have acknowledged the mode", m.Acknowledged)
 	}
 }
+
+// A watch reads a child once it has passed the parent's reports up to the split, as the catalog has their number.
+func TestARepeatedSplitSkipsTheReportsThatWereLost(t *testing.T) {
+	l, s := newOrders(t, learning)
+	split := allButOneSlot()
+	split.LastReport = 70
+	l.do(splitCommand(split))
+	if err := s.Divide(split.GetParent()); err != nil || s.LastReport() != 70 {
+		t.Errorf("the last report is %d: %v", s.LastReport(), err)
+	}
+}

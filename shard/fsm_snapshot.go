@@ -11,6 +11,8 @@ import (
 	"github.com/spexio/spex/fsm"
 )
 
+var errAheadOfRaft = errors.New("after a start, the state on disk is still ahead of the entries that are known to be committed")
+
 // Snapshot implements raft.FSM. It pins the state; Persist writes it.
 func (r *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	if err := r.haltCause(); err != nil {
@@ -22,6 +24,9 @@ func (r *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	if marker := r.marker(); marker != nil {
 		view = markerView{r.applied, marker}
 		r.turns.replay.forget(r)
+	} else if r.state != nil && r.at.index < r.applied {
+		// Raft would give the snapshot the index that it has reached. An earlier release would then apply entries twice, and halt.
+		return nil, errAheadOfRaft
 	} else if full, err := r.pin(); err != nil {
 		r.halt(err)
 		return nil, err

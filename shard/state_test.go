@@ -307,3 +307,22 @@ func TestTheLogToReplayIsBoundedForTheHost(t *testing.T) {
 		}
 	})
 }
+
+// fullSnapshots is a state below fsm.LevelDisk.
+type fullSnapshots struct{ DiskState }
+
+func (fullSnapshots) Marker() []byte { return nil }
+
+// Earlier releases read full snapshots too, and skip no entries.
+func TestAFullSnapshotIsNeverAheadOfItsIndex(t *testing.T) {
+	r := &fsmAdapter{machine: fsm.NewShard(), state: fullSnapshots{}, applied: 1000, at: position{index: 950}}
+	if _, err := r.Snapshot(); !errors.Is(err, errAheadOfRaft) || r.haltCause() != nil {
+		t.Errorf("at entry 950, a state of entry 1000: %v; halted: %v", err, r.haltCause())
+	}
+	r.at.index = 1000
+	view, err := r.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	view.Release()
+}

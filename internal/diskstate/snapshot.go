@@ -67,6 +67,11 @@ func (m *Machine) load(r io.Reader) error {
 	in := &interruptible{r: r, check: m.opts.Interrupt}
 	err := m.shard.Restore(in)
 	m.store.Store(m.shard.Store().(*pebblekv.Store))
+	select {
+	case <-m.closing: // Close may have had the old store
+		err = errors.Join(err, m.store.Load().Close())
+	default:
+	}
 	m.replaced.Set()
 	m.filling.Set()
 	switch {
@@ -74,6 +79,8 @@ func (m *Machine) load(r io.Reader) error {
 		return m.errorOf(ErrUnavailable, in.err)
 	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
 		return m.errorOf(ErrUnavailable, fmt.Errorf("its disk is full: make room there: %w", err))
+	case errors.As(err, new(syscall.Errno)) || errors.Is(err, pebblekv.ErrDamaged): // of the new store: the old one is as it was
+		return m.errorOf(ErrUnavailable, err)
 	case err != nil:
 		return err
 	}
