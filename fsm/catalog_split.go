@@ -109,7 +109,7 @@ func (c *Catalog) CheckShards(wanted uint32) *Error {
 func (c *Catalog) checkShards(wanted uint32) *Error {
 	switch has := max(c.shards, c.splitting.GetChild()); {
 	case c.featureLevel < LevelSplit:
-		return Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "splitting shards needs feature level %d, and the cluster has level %d: upgrade all nodes first, and see `spex cluster upgrade`", LevelSplit, c.featureLevel)
+		return Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "splitting shards needs feature level %d, and the cluster has level %d: finish the upgrade first", LevelSplit, c.featureLevel)
 	case wanted > ring.MaxShards:
 		return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d shards are too many: the limit is %d", wanted, ring.MaxShards)
 	case wanted < has:

@@ -93,8 +93,8 @@ func listInstances(ctx context.Context, a *cli.App, c *client.Client, filter cli
 	if err := out.end(partial != nil); err != nil {
 		return err
 	}
-	if filter.Limit > 0 && out.n == filter.Limit {
-		a.Notef("Only the first %d are shown, and there may be more: raise --limit.", filter.Limit)
+	if out.n > 0 && out.n == filter.Limit || filter.Limit == 0 && filter.Order != 0 && out.n == client.MaxPage {
+		a.Notef("Only the first %d are shown, and there may be more: raise --limit.", out.n)
 	}
 	noteUnevaluated(a, unevaluated)
 	return incomplete(partial)
