@@ -26,9 +26,6 @@ func (r *restore) set(state *statev1.Restore, ended int64) {
 	r.state, r.loading, r.ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
 }
 
-// covers reports whether a step was restored from a backup. The time of the log here is later than in the backup.
-func (r *restore) covers(at int64) bool { return r.loading || r.state != nil && at <= r.ended }
-
 // nextIncarnation returns the lowest incarnation of an instance that begins with the entry.
 func (s *Shard) nextIncarnation() uint64 { return s.restore.state.GetIncarnationsFrom() + s.applied }
 

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/server"
 )
 
 // An earlier release cannot read a zone or auto_split, so the catalog gets them only when that release can no longer take part.
 func TestZonesNeedFinishedUpgrade(t *testing.T) {
+	long.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
 	unpack(t, "level-5/data.tar.gz", dir)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
@@ -57,7 +58,10 @@ func beginLeftAndRight(t testing.TB, cl *client.Client, n int) (all, left, right
 
 // TestListsAcrossSplits: lists whose pages come from changing nodes while two shards become five have each instance once, and
 // the counts are the same at every moment. One node sleeps through the first splits.
-func TestListsAcrossSplits(t *testing.T) { inBubble(t, testListsAcrossSplits) }
+func TestListsAcrossSplits(t *testing.T) {
+	long.Only(t)
+	inBubble(t, testListsAcrossSplits)
+}
 
 func testListsAcrossSplits(t *testing.T) {
 	unpublished := newStageTrap("before-finish")
