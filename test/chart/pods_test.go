@@ -104,11 +104,11 @@ func TestAddressesAndNames(t *testing.T) {
 }
 
 func TestServersGetTheZoneOfTheirPod(t *testing.T) {
-	from := variable(allPods(render(t))[0], "SPEX_ZONE").ValueFrom
+	from := variable(allPods(render(t, "--values", extras))[0], "SPEX_ZONE").ValueFrom
 	if from == nil || from.FieldRef.FieldPath != "metadata.labels['topology.kubernetes.io/zone']" {
 		t.Errorf("the zone comes from %v", from)
 	}
-	if from := variable(allPods(render(t, "--set", "zoneLabel="))[0], "SPEX_ZONE").ValueFrom; from != nil {
+	if from := variable(allPods(render(t, "--values", extras, "--set", "zoneLabel="))[0], "SPEX_ZONE").ValueFrom; from != nil {
 		t.Errorf("without a label, the zone comes from %v", from)
 	}
 }
