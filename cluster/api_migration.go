@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
@@ -98,7 +99,8 @@ func (n *Node) walkShards(ctx context.Context, token string, request func(after 
 }
 
 // serveMigrate moves a page of the instances of this shard, with one log entry. The token is the last identifier of the page before.
-func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
+// The response names the splits before that entry, and no later one: the child would count the instances of the page again.
+func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv1.MigrateInstancesRequest) (*peerv1.ForwardResponse, error) {
 	to := fsm.SpecKey{Namespace: req.GetNamespace(), Name: req.GetSpec(), Version: req.GetSpecVersion()}
 	if _, err := r.prepareRead(ctx, spexv1.Consistency_CONSISTENCY_LINEARIZABLE, 0); err != nil {
 		return nil, err
@@ -121,19 +123,25 @@ func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv
 		}
 		cmd.Principal = principal
 	}
+	splits := r.machine.Splits()
 	for cmd != nil && len(done) == 0 { // another migration may have used up the entry
 		applied, err := r.write(ctx, cmd)
 		if err != nil {
 			return nil, err
 		}
-		done = applied.value.([]fsm.Move)
+		done, splits = applied.value.([]fsm.Move), splitsBefore(r.machine.Splits(), applied.index)
 	}
-	return migratedPage(to, plan, done, next, r.machine.Slots()), nil
+	return &peerv1.ForwardResponse{Splits: splits, Response: &peerv1.ForwardResponse_Migrate{Migrate: migratedPage(to, plan, done, next, splits)}}, nil
 }
 
-// migratedPage counts the instances of a plan, up to the first that the shard had no time for. It leaves out those that a split has
-// taken away since the plan: their new shard counts them.
-func migratedPage(to fsm.SpecKey, plan, done []fsm.Move, next string, owned fsm.Slots) *spexv1.MigrateInstancesResponse {
+// splitsBefore returns the splits that had taken effect when the entry with an index was applied.
+func splitsBefore(splits []*statev1.Split, index uint64) []*statev1.Split {
+	return slices.DeleteFunc(slices.Clone(splits), func(s *statev1.Split) bool { return s.GetIndex() >= index })
+}
+
+// migratedPage counts the instances of a plan, up to the first that the shard had no time for. It leaves out those that one of the
+// splits has taken away since the plan: their new shard counts them.
+func migratedPage(to fsm.SpecKey, plan, done []fsm.Move, next string, splits []*statev1.Split) *spexv1.MigrateInstancesResponse {
 	resp := &spexv1.MigrateInstancesResponse{NextPageToken: next}
 	for i, m := range plan {
 		if m.Stays == "" && m.From != to.Version {
@@ -143,8 +151,8 @@ func migratedPage(to fsm.SpecKey, plan, done []fsm.Move, next string, owned fsm.
 			}
 			m, done = done[0], done[1:]
 		}
-		switch {
-		case !owned.Owns(fsm.Key{Namespace: to.Namespace, ID: m.ID}):
+		switch key := (fsm.Key{Namespace: to.Namespace, ID: m.ID}); {
+		case slices.ContainsFunc(splits, func(s *statev1.Split) bool { return fsm.ChildSlots(s).Owns(key) }):
 		case m.Stays != "":
 			changesum.Stayed(resp, &spexv1.StayedInstances{Reason: m.Stays, State: m.State, Instances: 1, Examples: []string{m.ID}})
 		case m.From == to.Version:

@@ -31,7 +31,11 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 		resp.Alarms = append(resp.Alarms, n.cfg.Alarms()...)
 	}
 	if asked(store.CatalogGroup) {
-		if _, leading := n.catalog.group.Leading(); leading && n.catalog.machine.CheckLoaded() != nil {
+		_, leading := n.catalog.group.Leading()
+		if alarm := n.stuckSplit(); leading && alarm != "" {
+			resp.Alarms = append(resp.Alarms, alarm)
+		}
+		if leading && n.catalog.machine.CheckLoaded() != nil {
 			resp.Alarms = append(resp.Alarms, "the cluster refuses programs, since a restore has not finished: run `spex restore BACKUP` again, or `spex restore --cancel`")
 		}
 		resp.Groups = append(resp.Groups, groupStatus(n.catalog.group, fsm.Stats{}))

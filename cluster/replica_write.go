@@ -68,8 +68,7 @@ func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*p
 		resp, err := r.serveTrial(ctx, kind.Trial)
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Trial{Trial: resp}}, err
 	case *peerv1.ForwardRequest_Migrate:
-		resp, err := r.serveMigrate(ctx, req.GetPrincipal(), kind.Migrate)
-		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Migrate{Migrate: resp}}, err
+		return r.serveMigrate(ctx, req.GetPrincipal(), kind.Migrate)
 	}
 	return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a request of an unknown kind was forwarded: the nodes run different releases")
 }

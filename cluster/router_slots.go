@@ -170,8 +170,9 @@ func (r *replica) serveSlots(ctx context.Context, req *peerv1.ForwardRequest) (*
 			return nil, err
 		case !r.ownsAtMost(asked, after):
 			return nil, r.behindSplit()
+		case req.GetMigrate() == nil: // a migration knows which splits its entry has seen
+			resp.Splits = after
 		}
-		resp.Splits = after
 		return resp, nil
 	}
 }

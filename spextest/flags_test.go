@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // shop is a module whose tests run in parallel, use names again, and follow the environment
@@ -78,6 +80,7 @@ func TestOneInstance(t *testing.T) {
 
 // This test covers the flags of go test, and the ways in which a run ends, with real tests.
 func TestFlags(t *testing.T) {
+	long.Only(t) // links a program
 	dir, _ := newModule(t, shop)
 	if out, err := goCommand(dir, "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", "shop.test", ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -45,8 +45,9 @@ var sampleNames = []string{
 
 const (
 	// softSlack is the part of the limit that the Go runtime leaves free, besides the memory that it does
-	// not manage. It may exceed its limit a little.
-	softSlack = 16
+	// not manage. It may exceed its limit a little. minSlack is for a start, when the pages of the program and Pebble's caches
+	// come faster than the measurements.
+	softSlack, minSlack = 16, 96 << 20
 	// staleShare is the part of the limit that is allocated before a Process collects garbage itself. Once
 	// little memory is free, shortShare counts instead, to notice soon that deletions have made room.
 	staleShare, shortShare = 16, 1024
@@ -174,7 +175,7 @@ func (p *Process) steer(r reading) {
 		return
 	}
 	limit := p.limit.Bytes
-	soft := max(limit-limit/softSlack-min(r.outside, limit/2), limit/2)
+	soft := limit - min(max(limit/softSlack, minSlack)+r.outside, limit/2)
 	if change := max(soft, p.soft) - min(soft, p.soft); change <= limit/32 {
 		return
 	}

@@ -2,8 +2,8 @@ package rules
 
 import (
 	"iter"
-	"maps"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/spexio/spex/spec"
@@ -18,11 +18,15 @@ func DataOf(fields map[string]string) Data {
 	if len(fields) == 0 {
 		return ""
 	}
-	names := slices.AppendSeq(make([]string, 0, spec.MaxDataFields), maps.Keys(fields))
-	slices.Sort(names)
+	type field struct{ name, text string }
+	list := make([]field, 0, spec.MaxDataFields)
+	for name, text := range fields {
+		list = append(list, field{name, text})
+	}
+	slices.SortFunc(list, func(a, b field) int { return strings.Compare(a.name, b.name) })
 	b := make([]byte, 0, 128)
-	for _, name := range names {
-		b = appendText(appendText(b, name), fields[name])
+	for _, f := range list {
+		b = appendText(appendText(b, f.name), f.text)
 	}
 	return Data(b)
 }

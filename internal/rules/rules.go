@@ -156,15 +156,23 @@ type check struct {
 	passed   uint64
 	// wasUnchecked is that of the result.
 	wasUnchecked uint64
-	// closed is a deadline that has ended, whose memory the next one takes.
+	// closed is a deadline that is not in use, whose memory the next one takes.
 	closed *statev1.RuleDeadline
 }
 
 func (s *Set) begin(state *statev1.RuleState, st *Step) check {
-	if state == nil {
-		state = &statev1.RuleState{}
+	if state != nil {
+		return check{Step: st, set: s, state: state, wasUnchecked: state.Unchecked}
 	}
-	return check{Step: st, set: s, state: state, wasUnchecked: state.Unchecked}
+	// What a step usually needs lies side by side, which saves it three reads from main memory.
+	near := new(struct {
+		state     statev1.RuleState
+		totals    [40]byte
+		deadlines [1]*statev1.RuleDeadline
+		deadline  statev1.RuleDeadline
+	})
+	near.state.Totals, near.state.Deadlines = near.totals[:0], near.deadlines[:0]
+	return check{Step: st, set: s, state: &near.state, closed: &near.deadline}
 }
 
 func (c *check) result() Result { return Result{c.state, c.findings, c.passed, c.wasUnchecked} }

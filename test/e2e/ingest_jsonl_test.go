@@ -107,7 +107,7 @@ func fetchPage(url string) (int, string) {
 }
 
 // A followed file is rotated in both ways, also while ingest is down. Ingest and the server are killed with steps under
-// way, and at last two copies run. Each history is exactly what the program wrote.
+// way, shards split, and at last two copies run. Each history is exactly what the program wrote.
 func TestIngestFollowsALogThroughKills(t *testing.T) {
 	t.Parallel()
 	const patience = time.Minute
@@ -158,6 +158,7 @@ func TestIngestFollowsALogThroughKills(t *testing.T) {
 	awaitUnready("spex spec apply")
 	s.spex("spec", "apply", spec)
 	await("records_total", some)
+	s.spex("cluster", "shards", "8")
 	l.copyTruncate()
 	l.write(300)
 	await("records_total", func(v float64) bool { return v == 600 })
@@ -176,6 +177,7 @@ func TestIngestFollowsALogThroughKills(t *testing.T) {
 	await("waiting_steps", some)
 	kill(ingest)
 	l.must(s.nodes[0].cmd.Process.Signal(syscall.SIGCONT))
+	s.spex("cluster", "shards", "12", "--wait") // the new shards get the steps that ingest reads again
 	l.write(100)
 	l.rename()
 	l.write(300)

@@ -155,6 +155,7 @@ rules:
 func TestErasureLeavesNoBytes(t *testing.T) { inBubble(t, testErasureLeavesNoBytes) }
 
 func testErasureLeavesNoBytes(t *testing.T) {
+	long.Only(t)
 	const secret = "zelda" // identifiers, metadata and data have it
 	hook, log := receiver{status: http.StatusServiceUnavailable}, newRecorder()
 	c := Start(t, Options{Shards: 2, Configure: func(node int, cfg *server.Config) {

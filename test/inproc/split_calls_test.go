@@ -2,16 +2,19 @@ package inproc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/changesum"
 	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/ring"
 )
 
 // TestCallsAcrossSplits has one cluster grow from part to part.
@@ -29,6 +32,7 @@ func TestCallsAcrossSplits(t *testing.T) {
 		applyCounter(t, cl, "model: specification\n")
 		runPart(t, "migration", func(part testing.TB) { migrateAcrossSplits(part, c, cl) })
 		runPart(t, "sources and indexes", func(part testing.TB) { positionsAcrossSplits(part, c, cl) })
+		runPart(t, "retirement", func(part testing.TB) { retireAcrossSplits(part, c, cl) })
 	})
 }
 
@@ -167,4 +171,39 @@ func positionsAcrossSplits(t testing.TB, c *Cluster, cl *client.Client) {
 	if routes := c.Server(0).Node().Routes(); moved == 0 || len(routes.GetRanges()) != shards || len(routes.GetLeaders()) != shards {
 		t.Errorf("%d instances have moved; the routes for %d shards: %v", moved, shards, routes)
 	}
+}
+
+// A version that is being retired stays while a new shard has an instance of it, although the parent has none left.
+func retireAcrossSplits(t testing.TB, c *Cluster, cl *client.Client) {
+	ctx, def := testContext(t), pingPong("old")
+	plan, err := cl.SetShards(ctx, uint32(c.Server(0).Node().ShardCount()+1), true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	split, id := plan.GetLayout().GetSplits()[0], "old"
+	for slot := uint32(0); slot < split.GetFirstSlot() || slot > split.GetLastSlot(); slot = uint32(ring.SlotOf("default", id)) {
+		id += "."
+	}
+	apply(t, cl, def)
+	mustInit(t, cl, "old", id)
+	def.Transitions = append(def.Transitions, &typesv1.Transition{From: "left", Action: "rest", To: "right"})
+	apply(t, cl, def)
+	if _, err := cl.ChangeSettings(ctx, client.SettingsChange{SpecVersions: new(uint64(1)), RequestWindow: new(fsm.MinRequestWindow)}); err != nil {
+		t.Fatal(err)
+	}
+	retired := func() bool {
+		_, _, err := cl.GetSpecification(ctx, "old", 1)
+		return errors.Is(err, client.ErrSpecificationNotFound)
+	}
+	time.Sleep(3 * time.Second) // the other shards drop it
+	c.Split(t, int(split.GetChild()))
+	time.Sleep(3 * time.Second)
+	if resp := step(t, cl, id, "ping", "right"); retired() || resp.GetShard() != split.GetChild() || resp.GetSpecVersion() != 1 {
+		t.Fatalf("retired: %t; a step of its instance: %v", retired(), resp)
+	}
+	if _, err := cl.Delete(ctx, id); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(fsm.MinRequestWindow) // its tombstone needs the version too
+	Eventually(t, "the version to be retired", retired)
 }

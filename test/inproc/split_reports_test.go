@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
@@ -48,6 +49,7 @@ func (s *shipping) all(action, state string, opts ...client.StepOption) {
 func TestReportsAndSumsAcrossSplits(t *testing.T) { inBubble(t, testReportsAndSumsAcrossSplits) }
 
 func testReportsAndSumsAcrossSplits(t *testing.T) {
+	long.Only(t)
 	s := &shipping{t: t}
 	s.Cluster = Start(t, Options{Shards: 1, Configure: func(node int, cfg *server.Config) {
 		s.hook.configure(node, cfg)

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cluster"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/long"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -55,10 +57,9 @@ func (r *rally) play(t testing.TB, cl *client.Client) {
 	}
 }
 
-// check finds every instance with its steps in their order, and each on one shard only.
-func (r *rally) check(t testing.TB, c *Cluster, node int) {
+// checkHistories finds every instance with its steps in their order.
+func (r *rally) checkHistories(t testing.TB, cl *client.Client) {
 	t.Helper()
-	cl := c.Client(node)
 	for _, id := range r.ids {
 		steps := history(t, cl, id)
 		for i, s := range steps[1:] {
@@ -70,6 +71,12 @@ func (r *rally) check(t testing.TB, c *Cluster, node int) {
 			t.Fatalf("%s has %d steps, want %d", id, len(steps), r.steps)
 		}
 	}
+}
+
+// check is checkHistories, and finds each instance on one shard only, with three replicas.
+func (r *rally) check(t testing.TB, c *Cluster, node int) {
+	t.Helper()
+	r.checkHistories(t, c.Client(node))
 	awaitAgreement(t, c, node)
 	var instances uint64
 	for _, s := range c.Status(node).GetShards() {
@@ -237,6 +244,48 @@ func testSplitGoesOnAfterACrash(t *testing.T, stage string, all bool) {
 	c.Split(t, 2)
 	r.play(t, c.Client())
 	r.check(t, c, victims[0])
+}
+
+// Two of three disks are lost at a stage of a split. If the node that is left had not made the child yet, it makes it for the old
+// voters. The status then asks for a second recovery.
+func TestRecoverDuringASplit(t *testing.T) {
+	long.Only(t)
+	for stage, twice := range map[string]bool{"before-propose": false, "applied": true, "before-finish": false} {
+		t.Run(stage, func(t *testing.T) { inBubble(t, func(t *testing.T) { recoverDuringASplit(t, stage, twice) }) })
+	}
+}
+
+func recoverDuringASplit(t *testing.T, stage string, twice bool) {
+	trap := newStageTrap(stage)
+	c := Start(t, Options{Shards: 1, Configure: trap.configure})
+	r := newRally(t, c.Client())
+	r.play(t, c.Client())
+	left := trap.spring(t, c.Client(), 2)
+	time.Sleep(2 * Timing().Commit) // its catalog learns of the split too
+	c.Partition()
+	for node := range 3 {
+		c.MustStop(node)
+	}
+	close(trap.opened)
+	c.Heal()
+	recoverAll := func() {
+		if _, _, err := cluster.RecoverGroups(cluster.RecoverOptions{Dir: c.dirs[left]}); err != nil {
+			t.Fatal(err)
+		}
+		c.Launch(left)
+	}
+	if recoverAll(); twice {
+		time.Sleep(30 * time.Second)
+		Eventually(t, "the alarm", func() bool {
+			return strings.Contains(fmt.Sprint(c.Status(left).GetNodes()), "the split of shard 1 into the new shard 2 has not finished")
+		})
+		c.MustStop(left)
+		recoverAll()
+	}
+	c.AwaitReady(left)
+	Eventually(t, "the split to finish", func() bool { return c.Server(left).Node().ShardCount() == 2 })
+	r.play(t, c.Client(left))
+	r.checkHistories(t, c.Client(left))
 }
 
 // While the catalog does not route to a child, the refusals of the parent lead every request there.

@@ -129,10 +129,12 @@ func (f *fixture) slotNames() string {
 	return f.sql("select slot_name from pg_replication_slots where database = current_database()")
 }
 
-// settle waits until the slot has its plain name, and is confirmed up to the present.
+// settle waits until the slot has its plain name, streams, and is confirmed up to the present. That it is active would not
+// do: so it is while the server copies it to that name.
 func (f *fixture) settle() {
 	f.Helper()
-	f.awaitSQL(fmt.Sprintf("exists (select from pg_replication_slots where slot_name = 'spex_%s' and active and confirmed_flush_lsn >= '%s')",
+	f.awaitSQL(fmt.Sprintf("exists (select from pg_replication_slots join pg_stat_replication on pid = active_pid "+
+		"where slot_name = 'spex_%s' and state = 'streaming' and confirmed_flush_lsn >= '%s')",
 		f.name, f.sql("select pg_current_wal_flush_lsn()")))
 }
 

@@ -156,6 +156,9 @@ func scan(open func(*pebble.IterOptions) (*pebble.Iterator, error), from, to []b
 	if bytes.Compare(from, to) >= 0 {
 		return nil
 	}
+	if len(from) == 0 {
+		from = nil // no bound; Pebble takes an empty one for a key, and no key is empty
+	}
 	it, err := open(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return err
