@@ -25,6 +25,13 @@ func (s *Shard) narrow(slots Slots) {
 	s.headIsStale = true
 }
 
+// Unswept reports whether the store may have keys that a split has left.
+func (s *Shard) Unswept() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.records.sweepFrom != ""
+}
+
 // Sweep deletes some of the keys that a split has left in the store, and reports whether more may be left. They only take space.
 func (s *Shard) Sweep() (more bool, err error) {
 	if more, err = s.prepareSweep(); !more || err != nil {

@@ -3,3 +3,5 @@
 package memwatch
 
 func limitArenas(int) {}
+
+func trimArenas() {}

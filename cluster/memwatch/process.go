@@ -45,9 +45,8 @@ var sampleNames = []string{
 
 const (
 	// softSlack is the part of the limit that the Go runtime leaves free, besides the memory that it does
-	// not manage. It may exceed its limit a little. minSlack is for a start, when the pages of the program and Pebble's caches
-	// come faster than the measurements.
-	softSlack, minSlack = 16, 96 << 20
+	// not manage. It may exceed its limit a little, and the other memory grows between two measurements: so it is at least minSlack.
+	softSlack, minSlack = 16, 32 << 20
 	// staleShare is the part of the limit that is allocated before a Process collects garbage itself. Once
 	// little memory is free, shortShare counts instead, to notice soon that deletions have made room.
 	staleShare, shortShare = 16, 1024
@@ -97,6 +96,10 @@ func (p *Process) Measure() (store.Usage, error) {
 		p.limit, p.searched = p.limit.current(), time.Now()
 	}
 	r := p.read()
+	if r.outside > p.limit.Bytes/3 { // more than Pebble's caches, unless the limit is small
+		trimArenas()
+		r = p.read()
+	}
 	if p.isStale(r) {
 		begin := time.Now()
 		runtime.GC()
@@ -175,7 +178,8 @@ func (p *Process) steer(r reading) {
 		return
 	}
 	limit := p.limit.Bytes
-	soft := limit - min(max(limit/softSlack, minSlack)+r.outside, limit/2)
+	// Of 256 MiB, the program and Pebble take half. The runtime keeps two fifths in any case, or it would only collect garbage.
+	soft := limit - min(max(limit/softSlack, minSlack)+r.outside, limit/5*3)
 	if change := max(soft, p.soft) - min(soft, p.soft); change <= limit/32 {
 		return
 	}

@@ -16,10 +16,12 @@ const (
 )
 
 // Budget divides a cache among machines, mostly by the size of the entries that each has applied of late. It has no timer.
+// The machines also take turns at sweeping.
 type Budget struct {
 	total int64
 	// applied counts the bytes of all entries since the last division.
-	applied atomic.Int64
+	applied  atomic.Int64
+	sweeping sweeping
 
 	mu      sync.Mutex // guards weights
 	weights map[*Machine]float64

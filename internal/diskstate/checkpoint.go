@@ -13,8 +13,6 @@ const (
 	firstRetry, lastRetry = 250 * time.Millisecond, 10 * time.Second
 	// closePatience is how long Close waits for its checkpoint.
 	closePatience = 10 * time.Second
-	// Sweeping takes at most 1/sweepShare of the time, and pauses for at least sweepPause between its steps.
-	sweepShare, sweepPause = 4, 10 * time.Millisecond
 )
 
 var errClosed = errors.New("the state is closed")
@@ -66,9 +64,6 @@ func (m *Machine) Checkpoint(ctx context.Context) error {
 		}
 	}
 }
-
-// Sweep makes the machine delete the records of other slots in the background. Call it after a split.
-func (m *Machine) Sweep() { m.unswept.Set() }
 
 // writeLoop makes the writes that may take long, so that no caller has to wait for them beyond its own deadline.
 func (m *Machine) writeLoop() {
@@ -132,20 +127,6 @@ func (m *Machine) checkpoint() error {
 	}
 	if index > before {
 		failpoint.Hit("diskstate/checkpoint-written")
-	}
-	return nil
-}
-
-// sweepSome deletes some records of other slots. The result fires when the next ones are due, and is nil if none are left.
-func (m *Machine) sweepSome() <-chan time.Time {
-	start := time.Now()
-	more, err := m.shard.Sweep()
-	switch {
-	case err != nil:
-		m.warn("could not delete the instances that a split has moved to another shard: the shard tries again", err)
-		return time.After(lastRetry)
-	case more:
-		return time.After(max((sweepShare-1)*time.Since(start), sweepPause))
 	}
 	return nil
 }

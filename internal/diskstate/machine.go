@@ -68,6 +68,7 @@ type Machine struct {
 	// filling is set when a checkpoint may be due, unswept when there may be records to sweep out, and replaced when
 	// the shard has another store.
 	filling, unswept, replaced signal.Wake
+	sweeping                   *sweeping
 	// written wakes those who wait for room in the cache.
 	written signal.Broadcast
 	// owned is set when the directory names its owner. After Open, only writeLoop uses it.
@@ -93,6 +94,9 @@ func Open(o Options) (*Machine, error) {
 	m := &Machine{
 		opts: o, asks: make(chan chan error), filling: signal.NewWake(), unswept: signal.NewWake(), replaced: signal.NewWake(),
 		failed: make(chan struct{}), closing: make(chan struct{}), closed: make(chan struct{}),
+	}
+	if m.sweeping = new(sweeping); o.Budget != nil {
+		m.sweeping = &o.Budget.sweeping
 	}
 	if err := m.checkOwner(); err != nil {
 		return nil, err

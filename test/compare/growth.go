@@ -23,6 +23,8 @@ const (
 	idleRest, idleTime = 6 * time.Second, 6 * time.Second
 	// kills is the number of failovers in each cluster.
 	kills = 3
+	// sweepWatch is how long the writers go on after the splits, while the shards sweep out what they have given away.
+	sweepWatch = 20 * time.Second
 	// firstShards is the default number of shards of three nodes. They grow to grownNodes and grownShards.
 	firstShards, grownNodes, grownShards = 6, 12, 24
 )
@@ -126,16 +128,14 @@ func (b *growthRun) idle(ctx context.Context, c *grower) (cores float64, err err
 // failovers kills one server after the other, and notes the time until every probe has taken a step.
 func (b *growthRun) failovers(ctx context.Context, c *grower, p *probes, title string) error {
 	for i := range kills {
-		if i > 0 {
-			if err := errors.Join(c.startAt(ctx, i-1), c.awaitSettled(ctx)); err != nil {
-				return err
-			}
-		}
 		pause, err := p.once(ctx, func() { c.killAt(i) })
 		if err != nil {
 			return err
 		}
 		b.note(millis(pause), "%s", title)
+		if err := errors.Join(c.startAt(ctx, i), c.awaitSettled(ctx)); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -155,20 +155,25 @@ func (b *growthRun) split(ctx context.Context, s *system, orders int) error {
 		if err != nil {
 			return err
 		}
+		if err := b.failovers(ctx, c, p, name+": failover, ms"); err != nil {
+			return err
+		}
 		began := time.Now()
 		pauses, err := p.during(ctx, func() error { return c.splitTo(ctx, 2*firstShards) })
 		if err != nil {
 			return err
 		}
 		b.note(time.Since(began).Seconds(), "%s: %d splits, s", name, firstShards)
+		later, err := p.during(ctx, func() error { return sleep(ctx, sweepWatch) })
+		if err != nil {
+			return err
+		}
 		for i := range pauses {
 			b.note(millis(usual[i]), "%s: longest call of each writer without a split, ms", name)
 			b.note(millis(pauses[i]), "%s: longest call of each writer during the splits, ms", name)
+			b.note(millis(later[i]), "%s: longest call of each writer in the %v after them, ms", name, sweepWatch)
 		}
-		if err := errors.Join(c.awaitSettled(ctx), checkOrders(ctx, c.api, orders)); err != nil {
-			return err
-		}
-		return b.failovers(ctx, c, p, name+": failover, ms")
+		return errors.Join(c.awaitSettled(ctx), checkOrders(ctx, c.api, orders))
 	})
 	if err != nil {
 		return fmt.Errorf("row split with %s: %w", name, err)

@@ -1,0 +1,75 @@
+package diskstate
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// The machines of a budget sweep for at most 1/sweepShare of the time together, and pause for at least sweepPause after a step.
+	sweepShare, sweepPause = 4, 10 * time.Millisecond
+	// sweepDelay is the time from a split until any of them sweeps again. Splits come in rows: the next one should have the
+	// processors and the disk, and may leave more to sweep out of the same store.
+	sweepDelay = 5 * time.Second
+	// sweepTurn is how long the others wait for a machine that has begun a step.
+	sweepTurn = time.Second
+)
+
+// sweeping says when the next step of a sweep may begin.
+type sweeping struct {
+	mu sync.Mutex // guards the fields below
+	// afterSplit is the end of sweepDelay, and afterStep that of the last turn or pause.
+	afterSplit, afterStep time.Time
+}
+
+func (s *sweeping) delay() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.afterSplit = time.Now().Add(sweepDelay)
+}
+
+// begin returns how long to wait. If that is 0, the caller has the turn, and calls end.
+func (s *sweeping) begin() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wait := max(time.Until(s.afterSplit), time.Until(s.afterStep), 0)
+	if wait == 0 {
+		s.afterStep = time.Now().Add(sweepTurn)
+	}
+	return wait
+}
+
+// end returns the pause after a step.
+func (s *sweeping) end(took time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	pause := max((sweepShare-1)*took, sweepPause)
+	s.afterStep = time.Now().Add(pause)
+	return pause
+}
+
+// Sweep makes the machine delete the records of other slots in the background, if it has any. Call it after a split.
+func (m *Machine) Sweep() {
+	if m.shard.Unswept() {
+		m.sweeping.delay()
+		m.unswept.Set()
+	}
+}
+
+// sweepSome deletes some records of other slots, if it is the machine's turn. The result fires when the next ones are due, and is
+// nil if none are left.
+func (m *Machine) sweepSome() <-chan time.Time {
+	if wait := m.sweeping.begin(); wait > 0 {
+		return time.After(wait)
+	}
+	start := time.Now()
+	more, err := m.shard.Sweep()
+	switch pause := m.sweeping.end(time.Since(start)); {
+	case err != nil:
+		m.warn("could not delete the instances that a split has moved to another shard: the shard tries again", err)
+		return time.After(lastRetry)
+	case more:
+		return time.After(pause)
+	}
+	return nil
+}

@@ -1,0 +1,29 @@
+package diskstate
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestMachinesSweepInTurnsAndNotDuringSplits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s sweeping
+		wantWait := func(when string, want time.Duration) {
+			t.Helper()
+			if got := s.begin(); got != want {
+				t.Fatalf("%s, a machine waits for %v, want %v", when, got, want)
+			}
+		}
+		wantWait("at first", 0)
+		wantWait("during the step of another", sweepTurn)
+		time.Sleep(100 * time.Millisecond)
+		s.end(100 * time.Millisecond)
+		wantWait("after a step", 300*time.Millisecond)
+		time.Sleep(300 * time.Millisecond)
+		wantWait("after the pause", 0)
+		s.delay()
+		s.end(0)
+		wantWait("after a split during a step", sweepDelay)
+	})
+}
