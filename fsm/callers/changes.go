@@ -93,6 +93,9 @@ func (l *Log) RewriteReasons(namespace string, rewrite func(string) string) {
 	}
 }
 
+// levelUpgrades is the first feature level whose beginning is recorded.
+const levelUpgrades = 8
+
 // Done is the effect of a command, as far as its record needs it.
 type Done struct {
 	Version        uint64
@@ -158,6 +161,9 @@ func (c *Change) describe(cmd *statev1.Command, done Done) bool {
 		return about("placement changed", "", "", "%s", placementText(kind.SetPlacement))
 	case *statev1.Command_SetShards:
 		return about("shards changed", "", "", "shards=%d", kind.SetShards.GetShards())
+	case *statev1.Command_RaiseFeatureLevel:
+		level := kind.RaiseFeatureLevel.GetLevel()
+		return level >= levelUpgrades && about("upgrade finished", "", "", "feature_level=%d", level)
 	case *statev1.Command_BeginRestore:
 		return about("restore begun", "", "", "of the backup %x", kind.BeginRestore.GetBackup())
 	case *statev1.Command_EndRestore:
@@ -186,6 +192,9 @@ func settingsText(s *statev1.ChangeSettings) string {
 	}
 	if s.RequestWindowNanos != nil {
 		parts = append(parts, fmt.Sprintf("request_window=%s", time.Duration(*s.RequestWindowNanos)))
+	}
+	if s.AutoSplit != nil {
+		parts = append(parts, fmt.Sprintf("auto_split=%t", *s.AutoSplit))
 	}
 	return strings.Join(parts, " ")
 }

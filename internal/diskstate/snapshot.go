@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"syscall"
+	"time"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/snapshot"
@@ -64,7 +65,7 @@ func (m *Machine) Restore(r io.Reader) error {
 
 // load replaces the state by that of a full snapshot.
 func (m *Machine) load(r io.Reader) error {
-	in := &interruptible{r: r, check: m.opts.Interrupt}
+	in, began := &interruptible{r: r, check: m.opts.Interrupt}, time.Now()
 	err := m.shard.Restore(in)
 	m.store.Store(m.shard.Store().(*pebblekv.Store))
 	select {
@@ -84,6 +85,7 @@ func (m *Machine) load(r io.Reader) error {
 	case err != nil:
 		return err
 	}
+	m.opts.Logger.Info("the replica has loaded a copy of its state", "index", m.Applied(), "bytes", m.Bytes(), "took", time.Since(began).Round(time.Millisecond))
 	failpoint.Hit("diskstate/snapshot-loaded")
 	return nil
 }

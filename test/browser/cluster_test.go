@@ -201,7 +201,8 @@ func TestServerIsKilled(t *testing.T) {
 	nodes[1].begin(t, "order", "o-1")
 	nodes[1].step(t, "o-1", "steal", "paid")
 	do := actor(t, ctx)
-	do("overview", chromedp.Navigate(nodes[0].console), chromedp.WaitVisible(`//h1[contains(., "1 deviation to review")]`), chromedp.WaitVisible(`//b[contains(., "Cluster healthy")]`))
+	do("two shards are too few for three nodes", chromedp.Navigate(nodes[0].console+"#/cluster"), chromedp.WaitVisible(`//section[h2="Too few shards"]//code[.="spex cluster shards 6"]`))
+	do("overview", chromedp.Click("nav a[data-page=overview]"), chromedp.WaitVisible(`//h1[contains(., "1 deviation to review")]`), chromedp.WaitVisible(`//b[contains(., "Cluster healthy")]`))
 
 	nodes[0].kill()
 	do("the page says that its server is lost", chromedp.WaitVisible(`//div[@id="trouble"][contains(., "This server does not answer") and contains(., "You see the state of")]`), chromedp.WaitVisible("main.stale"))
