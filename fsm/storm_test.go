@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -77,6 +78,7 @@ func TestALaggingLeaderBringsNoOldRulesBack(t *testing.T) {
 
 // TestAFloodOfNamesHidesNoBug: bugs from before and after a flood stay listed, and every step is counted once.
 func TestAFloodOfNamesHidesNoBug(t *testing.T) {
+	long.Only(t)
 	const flood = MaxDeviations + 1500
 	l, s := newLookedUp(t, order())
 	l.run("early", "ship", "shipped")

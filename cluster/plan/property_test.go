@@ -7,12 +7,15 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // Clusters of any size go through deaths, returns, joins, drains and decommissions while changes
 // fail and take time. Every change that is planned on the way is safe. When the faults stop, every
 // replica ends where it belongs.
 func TestEveryChangeIsSafeAndAllEndsWell(t *testing.T) {
+	long.Only(t)
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(rapid.Uint64().Draw(t, "seed"), rapid.IntRange(1, 8).Draw(t, "nodes"),
 			rapid.IntRange(1, 20).Draw(t, "shards"), rapid.IntRange(1, 5).Draw(t, "replicas"))

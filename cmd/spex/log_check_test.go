@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/long"
 )
 
 const loanTransitions = `
@@ -125,6 +126,7 @@ func decodeOutput[T any](s session) (v T) {
 }
 
 func TestExportsAreReadByTheirSpecification(t *testing.T) {
+	long.Only(t)
 	sh := presentSession(t).sh
 	for name, text := range loanSpecs {
 		s := session{t, sh}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // history returns the steps of an instance, each as action>state, with a mark for a forbidden one, and its findings.
@@ -29,6 +31,7 @@ func (s session) history(id string) string {
 }
 
 func TestReplayContinuesCases(t *testing.T) {
+	long.Only(t)
 	sh := presentSession(t).sh
 	root := session{t, sh}
 	root.write("loan.yaml", "name: loan\n"+loanSpecs[""]+"  - [funded, remind, funded]\n")

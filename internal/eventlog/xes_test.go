@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/long"
 )
 
 // readXES is read with the notes, one on each line.
@@ -122,6 +124,7 @@ func (e *endless) Read(p []byte) (int, error) {
 
 // Attributes that never end are refused, wherever they stand.
 func TestXESEndlessAttributes(t *testing.T) {
+	long.Only(t)
 	for begin, want := range map[string]string{"<log>": "the log has more", "<log><trace>": "the trace has more", "<log><trace><event>": "the event has more"} {
 		l, err := New(&endless{begin: strings.NewReader(begin), text: "<x/>"}, "l.xes", Options{})
 		if err != nil {

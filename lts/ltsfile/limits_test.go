@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/spexio/spex/internal/long"
 	"github.com/spexio/spex/lts"
 )
 
@@ -76,6 +77,7 @@ var endlessFiles = []struct {
 
 // TestEndlessInputEnds also measures the memory, which must not grow with the input.
 func TestEndlessInputEnds(t *testing.T) {
+	long.Only(t)
 	for _, tt := range endlessFiles {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &endless{head: tt.head, body: tt.body}

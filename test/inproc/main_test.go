@@ -10,6 +10,7 @@ import (
 
 func TestMain(m *testing.M) {
 	long.AtOnce(5)
+	long.DiskInMemory()
 	goleak.VerifyTestMain(m,
 		// A library below the stores starts this goroutine in its init, once per process.
 		goleak.IgnoreTopFunction("github.com/golang/glog.(*fileSink).flushDaemon"),

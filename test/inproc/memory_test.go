@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/memwatch"
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard/store"
@@ -23,6 +24,7 @@ func TestANodeWithoutMemoryRefusesNewInstances(t *testing.T) {
 }
 
 func testANodeWithoutMemoryRefusesNewInstances(t *testing.T) {
+	long.Only(t)
 	var free [3]atomic.Uint64 // in percent
 	c := Start(t, Options{Configure: func(node int, cfg *server.Config) {
 		free[node].Store(50)

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
@@ -120,6 +121,7 @@ func testDeviationReachesTheReceiver(t *testing.T) {
 func TestNothingIsLostWithItsSender(t *testing.T) { inBubble(t, testNothingIsLostWithItsSender) }
 
 func testNothingIsLostWithItsSender(t *testing.T) {
+	long.Only(t)
 	var hook receiver
 	c := Start(t, Options{Shards: 2, Configure: hook.configure})
 	cl := c.Client()
@@ -238,6 +240,7 @@ func testMessagesBlameTheRightStep(t *testing.T) {
 func TestNodesCountEachStepOnce(t *testing.T) { inBubble(t, testNodesCountEachStepOnce) }
 
 func testNodesCountEachStepOnce(t *testing.T) {
+	long.Only(t)
 	c := Start(t, Options{Shards: 2})
 	cl, s, name := c.Client(), impatientWalk(), tally.Spec{Namespace: "default", Name: "walk"}
 	s.TransitionTimeout = durationpb.New(5 * time.Second)

@@ -11,12 +11,14 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/long"
 )
 
 // Findings reach the receiver and the metrics, and an erasure takes their values out of the note of the sender.
 func TestRulesReachReceiverAndMetrics(t *testing.T) { inBubble(t, testRulesReachReceiverAndMetrics) }
 
 func testRulesReachReceiverAndMetrics(t *testing.T) {
+	long.Only(t)
 	var hook receiver
 	c := Start(t, Options{Shards: 1, Configure: hook.configure})
 	cl := c.Client()

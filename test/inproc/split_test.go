@@ -294,6 +294,7 @@ func TestChildServesBeforeTheCatalogKnowsIt(t *testing.T) {
 }
 
 func testChildServesBeforeTheCatalogKnowsIt(t *testing.T) {
+	long.Only(t)
 	trap, brake := newStageTrap("before-finish"), newBrake(0, 1, 2)
 	c := Start(t, Options{Shards: 1, Configure: func(node int, cfg *server.Config) {
 		trap.configure(node, cfg)

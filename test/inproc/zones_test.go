@@ -39,6 +39,7 @@ func loseZone(t *testing.T, c *Cluster, zones []string, zone string) {
 
 // The planner does not run, so this is how the cluster was formed. Zone a has most of the nodes, and the one that forms the catalog.
 func TestANewClusterSurvivesTheLossOfAZone(t *testing.T) {
+	long.Only(t)
 	inBubble(t, func(t *testing.T) {
 		zones := []string{"a", "a", "a", "b", "c"}
 		c := Start(t, Options{Nodes: 5, Configure: func(node int, cfg *server.Config) { cfg.Zone, cfg.Placement.Every = zones[node], time.Hour }})
