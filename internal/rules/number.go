@@ -23,13 +23,16 @@ const (
 
 var powersOfTen = [fractionDigits + 1]uint64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18}
 
-// tooLarge is the lowest number with too many digits.
-var tooLarge = number{lo: 1e19}.times(1e19)
+// tooLarge and tooSmall are the nearest numbers with too many digits.
+var tooLarge, tooSmall = number{lo: 1e19}.times(1e19), number{lo: 1e19}.times(1e19).negated()
 
 func numberOf(n int64) number { return number{n >> 63, uint64(n)} }
 
 func (a number) compare(b number) int {
-	return cmp.Or(cmp.Compare(a.hi, b.hi), cmp.Compare(a.lo, b.lo))
+	if a.hi != b.hi {
+		return cmp.Compare(a.hi, b.hi)
+	}
+	return cmp.Compare(a.lo, b.lo)
 }
 
 // plus and times wrap around.
@@ -46,7 +49,7 @@ func (a number) times(n uint64) number {
 func (a number) negated() number { return number{^a.hi, ^a.lo}.plus(number{lo: 1}) }
 
 // fits reports whether a has few enough digits. A sum of two that fit does not fit if it has wrapped around.
-func (a number) fits() bool { return a.compare(tooLarge) < 0 && a.compare(tooLarge.negated()) > 0 }
+func (a number) fits() bool { return a.compare(tooLarge) < 0 && a.compare(tooSmall) > 0 }
 
 // divided returns the quotient and the remainder of a number that is not negative.
 func (a number) divided(n uint64) (number, uint64) {

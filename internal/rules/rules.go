@@ -35,6 +35,8 @@ type rule struct {
 	*typesv1.Rule
 	program
 	index int
+	// perTypes has the type of each field of Per.
+	perTypes []typesv1.DataType
 }
 
 func (r *rule) bit() uint64 { return 1 << r.index }
@@ -57,6 +59,9 @@ func New(s *typesv1.Specification) *Set {
 	for i, m := range s.GetRules()[:min(len(s.GetRules()), spec.MaxRules)] {
 		r := &rule{Rule: m, program: load(m.GetProgram()), index: i}
 		set.rules = append(set.rules, r)
+		for _, field := range m.Per {
+			r.perTypes = append(r.perTypes, set.types[field])
+		}
 		var counted []string
 		for _, t := range r.totals {
 			counted = append(counted, t.Action)
@@ -226,7 +231,10 @@ func (c *check) apply(u use) *cause {
 	if u.closes {
 		c.close(u.index, key)
 	}
-	e := findEntry(c.state.Totals, u.index, key)
+	var e entry
+	if len(u.totals) > 0 {
+		e = findEntry(c.state.Totals, u.index, key)
+	}
 	totals, known := c.totals(make([]value, 0, 4), u.rule, e)
 	found := len(c.findings)
 	switch {
@@ -261,8 +269,8 @@ func (c *check) key(r *rule) (string, *cause) {
 		return "", nil
 	}
 	key := make([]byte, 0, 64)
-	for _, field := range r.Per {
-		t := c.set.types[field]
+	for i, field := range r.Per {
+		t := r.perTypes[i]
 		v := c.data(field, t)
 		if v.absent() && !c.meta(field, t).absent() {
 			v = c.meta(field, t)

@@ -18,7 +18,18 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-var servers = flag.String("servers", "", "the spex that BenchmarkBadDeploy starts, with its flags")
+var servers = flag.String("servers", "", "the spex that the benchmarks start, with its flags")
+
+// namedServers returns the system of -servers, or skips the benchmark.
+func namedServers(b *testing.B) *system {
+	command := strings.Fields(*servers)
+	if len(command) == 0 {
+		b.Skip("name a binary of spex with -servers")
+	}
+	binary, err := locate(command[0])
+	check(b, err)
+	return &system{binary: binary, client: binary, flags: command[1:]}
+}
 
 // deploy is a release of a program: it reports a transition of an order with this action and state.
 type deploy struct {
@@ -29,13 +40,7 @@ type deploy struct {
 // BenchmarkBadDeploy compares the processor time of three servers for orders with seven forbidden steps to that for
 // correct orders. Each iteration is one run of every deploy; the results are medians.
 func BenchmarkBadDeploy(b *testing.B) {
-	command := strings.Fields(*servers)
-	if len(command) == 0 {
-		b.Skip("name a binary of spex with -servers")
-	}
-	binary, err := locate(command[0])
-	check(b, err)
-	c, err := (&system{binary: binary, client: binary, flags: command[1:]}).start(b.Context(), filepath.Join(b.TempDir(), "cluster"), false)
+	c, err := namedServers(b).start(b.Context(), filepath.Join(b.TempDir(), "cluster"), false)
 	defer func() { check(b, c.stop()) }()
 	check(b, err)
 	m, err := client.Dial(b.Context(), client.Options{Addresses: c.ports.client})

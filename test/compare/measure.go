@@ -24,18 +24,17 @@ const (
 	leastIdle = 4 * time.Second
 )
 
-// measure takes one turn of a system: the usual rows on one new cluster, and those with TLS and with rules each on another. After the
-// rows that they are compared with, they would pay for the checkpoints and compactions of those.
+// measure takes one turn of a system: the usual rows on one new cluster, and those with TLS on another.
 func measure(ctx context.Context, s *system, rows []row, o options, turn int, found results) error {
 	var errs []error
-	for _, kind := range []struct{ secure, rules bool }{{}, {rules: true}, {secure: true}} {
+	for _, secure := range []bool{false, true} {
 		rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
-			return r.secure != kind.secure || (r.plain != "" && r.ingest == nil) != kind.rules || r.plain != "" && (s.isEtcd || s.clientFor(r) != s.binary)
+			return r.secure != secure || r.ingest != nil && (s.isEtcd || s.clientFor(r) != s.binary)
 		})
 		if len(rows) == 0 {
 			continue
 		}
-		c, err := s.start(ctx, filepath.Join(o.dir, "data"), kind.secure)
+		c, err := s.start(ctx, filepath.Join(o.dir, "data"), secure)
 		if err == nil {
 			err = c.measure(ctx, rows, o.duration, turn, found)
 		}

@@ -24,7 +24,7 @@ type row struct {
 	flags, spexFlags string
 	// needs is a flag by which to know a 'bench' that can send the load, if older ones cannot.
 	needs string
-	// plain names the row with the same steps without data and rules. Only systems with rules run a row that has one.
+	// plain names the row that one with ingest is compared with.
 	plain string
 	// ingest measures 'spex ingest' in the place of 'spex bench', with as many steps as the row plain took.
 	ingest func(ctx context.Context, c *cluster, steps int) (figures, error)
@@ -44,14 +44,12 @@ func allRows() []row {
 		{name: "1", title: "1 client", flags: "--concurrency 1 --instances 64", summary: &p50},
 		{name: "64", title: "64 steps in flight", flags: "--concurrency 64 --instances 512"},
 		{name: "256", title: "256 steps in flight", flags: singles, summary: &rate},
-		{name: "rules", title: "256 in flight, 3 fields and 2 rules", flags: singles + " --workload rules", needs: "--workload rules", plain: "256"},
 		{name: "grpc", title: "256 in flight, plain unary gRPC", flags: singles + " --protocol grpc", needs: "--protocol", summary: &serverTime},
 		{name: "http", title: "256 in flight, HTTP", flags: singles + " --protocol http", needs: "--protocol", summary: &serverTime},
 		{name: "tls", title: "256 in flight, TLS and tokens", flags: singles, needs: "--protocol", secure: true},
 		{name: "orders", title: "256 orders in flight", flags: "--concurrency 256 --workload orders", needs: "--workload"},
 		{name: "stream", title: "1,024 in flight, through streams", flags: "--concurrency 1024 --instances 4096", spexFlags: "--mode stream"},
 		{name: "batch", title: "32 calls of 50 steps in flight", flags: batches, summary: &rate},
-		{name: "rules-batch", title: "32 calls of 50 steps, 3 fields and 2 rules", flags: batches + " --workload rules", needs: "--workload rules", plain: "batch"},
 		{name: "http-batch", title: "32 calls of 50 steps, HTTP", flags: batches + " --protocol http", needs: "--protocol"},
 		{name: "mode-batch", title: "the defaults of --mode batch", flags: "--mode batch"},
 		{name: "jsonl", title: "spex ingest, JSON Lines", needs: "spex ingest", plain: "mode-batch", ingest: ingestJSONL},

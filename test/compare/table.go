@@ -166,11 +166,7 @@ func (r results) details(rows []row, systems []*system) (lines [][]string) {
 			})
 			title = "" // in the first line of the load only
 			if plain := (cell{row.plain, s.name}); r[plain] != nil {
-				label := "*with rules / plain*"
-				if row.ingest != nil {
-					label = "*ingest / --mode batch*"
-				}
-				add("", label, func(col column) string { return "*" + r.ratio(c, plain, col) + "*" })
+				add("", "*ingest / --mode batch*", func(col column) string { return "*" + r.ratio(c, plain, col) + "*" })
 			}
 			if c != first && r[first] != nil {
 				add("", "*"+first.system+" / "+s.name+"*", func(col column) string { return "*" + r.ratio(first, c, col) + "*" })

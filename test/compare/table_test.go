@@ -54,13 +54,13 @@ func TestChooseRows(t *testing.T) {
 	}
 }
 
-func TestRulesStandBesidePlainSteps(t *testing.T) {
-	rows, err := chooseRows("rules")
+func TestIngestStandsBesideBatches(t *testing.T) {
+	rows, err := chooseRows("jsonl")
 	if err != nil || len(rows) != 2 {
 		t.Fatalf("%d rows, %v", len(rows), err)
 	}
-	found := results{{"256", "Spex"}: {0: {rate: 100, servers: 10}}, {"rules", "Spex"}: {0: {rate: 80, servers: 12}}}
-	if got := found.tables(rows, []*system{{name: "Spex"}}); !strings.Contains(got, "*with rules / plain* | *0.80* | *-* | *-* | *1.20* |") {
+	found := results{{"mode-batch", "Spex"}: {0: {rate: 100, servers: 10}}, {"jsonl", "Spex"}: {0: {rate: 80, servers: 12}}}
+	if got := found.tables(rows, []*system{{name: "Spex"}}); !strings.Contains(got, "*ingest / --mode batch* | *0.80* | *-* | *-* | *1.20* |") {
 		t.Error(got)
 	}
 }
