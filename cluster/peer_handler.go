@@ -88,7 +88,11 @@ func (n *Node) PeerStatus(ctx context.Context, req *peerv1.StatusRequest) (*peer
 	if req.GetSpaceOnly() {
 		return &peerv1.StatusResponse{Space: n.space.Message(), Memory: n.ram.Message()}, nil
 	}
-	return n.localStatus(ctx, req.GetStateHash(), req.GetGroups()...), nil
+	resp := n.localStatus(ctx, req.GetStateHash(), req.GetGroups()...)
+	if req.GetCopyBytes() > 0 && len(resp.GetGroups()) == 1 && takesPart(resp.GetGroups()[0]) {
+		resp.CopyRoomBytes = new(n.reserveForCopy(resp.GetGroups()[0].GetGroup(), req.GetCopyBytes()))
+	}
+	return resp, nil
 }
 
 // Join adds another node to the cluster: it lists the node in the catalog, and then adds

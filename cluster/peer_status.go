@@ -32,7 +32,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	}
 	if asked(store.CatalogGroup) {
 		_, leading := n.catalog.group.Leading()
-		if alarm := n.stuckSplit(); leading && alarm != "" {
+		if alarm := n.stuckSplit(); alarm != "" && (leading || n.catalog.group.Status().Leader == "") {
 			resp.Alarms = append(resp.Alarms, alarm)
 		}
 		if leading && n.catalog.machine.CheckLoaded() != nil {
@@ -54,7 +54,11 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	}
 	n.mu.Unlock()
 	for _, r := range replicas {
-		resp.Groups = append(resp.Groups, groupStatus(r.group, r.machine.Stats()))
+		st := groupStatus(r.group, r.machine.Stats())
+		if r.state != nil {
+			st.StateBytes = uint64(r.state.Bytes())
+		}
+		resp.Groups = append(resp.Groups, st)
 	}
 	if hash {
 		n.addHashes(ctx, resp.Groups)

@@ -17,8 +17,8 @@ const (
 	// replicaBytes is the room that a disk must have for a new replica of an empty shard: its log
 	// grows to this size before it is cut.
 	replicaBytes = logBytes + shard.DefaultSnapshotBytes
-	// instanceBytes is a generous estimate of what an instance adds to a replica: its state on disk, and
-	// the copy from which that is loaded.
+	// instanceBytes estimates what an instance adds to a replica, with the copy from which it is loaded. It counts for
+	// instances that are not on the leader's disk yet.
 	instanceBytes = 2560
 	// fullPatience is how long a node may be without room for its shards before its replicas are
 	// replaced. Old snapshots and the work of an operator often make room sooner.
@@ -27,7 +27,7 @@ const (
 
 // needsBytes returns how much disk space a new replica of a shard needs.
 func needsBytes(leader *peerv1.GroupStatus) uint64 {
-	return replicaBytes + leader.GetInstances()*instanceBytes
+	return replicaBytes + max(leader.GetInstances()*instanceBytes, shard.RoomForCopy(leader.GetStateBytes()))
 }
 
 // measureRoom sets how many more replicas the disk of each node can take. The largest shard counts,

@@ -32,6 +32,8 @@ func TestRoomForReplicas(t *testing.T) {
 		{"full", &peerv1.StatusResponse{RoomBytes: 1, CapacityBytes: 1000 * mib}, nil, nil, true, 0},
 		{"too small for a large shard", &peerv1.StatusResponse{RoomBytes: 3000 * mib, CapacityBytes: 9000 * mib}, shards("n3"), big, true, 0},
 		{"large", &peerv1.StatusResponse{RoomBytes: 9000 * mib, CapacityBytes: 9000 * mib}, shards("n3"), big, false, 2},
+		{"too small for large instances", &peerv1.StatusResponse{RoomBytes: 9000 * mib, CapacityBytes: 9000 * mib}, shards("n3"),
+			map[groupKey]*peerv1.GroupStatus{{"n1", 1}: {Instances: 1000, StateBytes: 3000 * mib}}, true, 0},
 		{"not watched", &peerv1.StatusResponse{}, nil, nil, false, 0},
 		{"silent", nil, nil, nil, false, 0},
 	}

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/wording"
-	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
@@ -40,7 +38,9 @@ func (r *replica) openState(cfg *shard.Config) error {
 	}
 	r.machine = r.state.Shard()
 	cfg.Machine, cfg.Stores.State = r.state, r.state
-	cfg.Room = func(ctx context.Context, node string) (uint64, bool) { return n.roomForCopy(ctx, node, r.id) }
+	cfg.Room = func(ctx context.Context, node string, need uint64) (uint64, bool) {
+		return n.roomForCopy(ctx, node, r.id, need)
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.machines[r.id] = r.state
@@ -76,26 +76,6 @@ func (r *replica) checkReads() error {
 	e := fsm.Errorf(typesv1.Reason_REASON_GROUP_HALTED, "shard %d halted on node %s: %v", r.id, r.node.cfg.Self.GetId(), r.state.Err())
 	e.Shard, e.NotApplied = r.id, false
 	return e
-}
-
-// roomForCopy is shard.Config.Room for one shard.
-func (n *Node) roomForCopy(ctx context.Context, node string, id uint32) (free uint64, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
-	defer cancel()
-	resp := n.statusOf(ctx, node, &peerv1.StatusRequest{Groups: []uint32{id}})
-	if len(resp.GetGroups()) == 0 || !takesPart(resp.GetGroups()[0]) {
-		return 0, false
-	}
-	return n.spare(resp.GetSpace()), true
-}
-
-// spare returns how many bytes may be written to a disk before its node stops its shards. A disk that is not watched has
-// no limit.
-func (n *Node) spare(disk *typesv1.Space) uint64 {
-	if disk.GetTotalBytes() == 0 {
-		return math.MaxUint64
-	}
-	return n.cfg.Space.Limits.Spare(disk.GetFreeBytes(), disk.GetTotalBytes())
 }
 
 // checkConversion fails if the disk has no room for the states of the shards that an earlier release has kept in memory.

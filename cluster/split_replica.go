@@ -24,8 +24,9 @@ type births struct {
 	// creating is held while the stores of a child are created: either with the state of its parent, or empty.
 	creating sync.Mutex
 
-	mu sync.Mutex // guards announced and unopened
-	// announced is when this node learned of the latest split.
+	mu sync.Mutex // guards the fields below
+	// announced is when this node learned of the split that makes child.
+	child     uint32
 	announced time.Time
 	// unopened waits for birthLoop, which wake wakes.
 	unopened []uint32
@@ -112,7 +113,7 @@ func (n *Node) birthLoop(ctx context.Context) {
 		if s := n.catalog.machine.Splitting(); s.GetChild() > prepared {
 			prepared = s.GetChild()
 			n.births.mu.Lock()
-			n.births.announced = time.Now()
+			n.births.child, n.births.announced = prepared, time.Now()
 			n.births.mu.Unlock()
 			if r, _ := n.replica(s.GetParent()); r != nil {
 				_ = r.state.Checkpoint(ctx) // the split writes what is left, and reports a failure
@@ -131,14 +132,14 @@ func (n *Node) birthLoop(ctx context.Context) {
 // stuckSplit returns an alarm if a split has been under way for long, and otherwise "".
 func (n *Node) stuckSplit() string {
 	n.births.mu.Lock()
-	since := n.births.announced
+	child, since := n.births.child, n.births.announced
 	n.births.mu.Unlock()
 	s := n.catalog.machine.Splitting()
-	if s == nil || since.IsZero() || time.Since(since) < seedPatience {
+	if s == nil || s.GetChild() != child || time.Since(since) < seedPatience {
 		return ""
 	}
 	return fmt.Sprintf("the split of shard %d into the new shard %d has not finished after %s, and instances of both may be unavailable: "+
-		"start the nodes of shard %[1]d, or if most of their disks are lost, see `spex recover --help`", s.GetParent(), s.GetChild(), time.Since(since).Round(time.Second))
+		"start the nodes that had shard %[1]d when it began, or if most of their disks are lost, see `spex recover --help`", s.GetParent(), s.GetChild(), time.Since(since).Round(time.Second))
 }
 
 func (n *Node) openSeeded() {

@@ -141,8 +141,9 @@ type Config struct {
 	// only Raft's timers detect it.
 	Failover Failover
 	// Room asks another node how many bytes are free on its disk, before a group with Stores.State sends it a snapshot.
+	// If need is free, the node keeps it for this group.
 	// ok is false if the node does not answer, or does not run the group. If Room is nil, the group does not ask.
-	Room   func(ctx context.Context, nodeID string) (free uint64, ok bool)
+	Room   func(ctx context.Context, nodeID string, need uint64) (free uint64, ok bool)
 	Timing Timing
 	// Logger receives the group's log lines, with the group's number in the attribute
 	// group. The default discards them.

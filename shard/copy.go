@@ -18,6 +18,12 @@ import (
 // with what it has read, so the transport of the receiver then sets the size in the request.
 const UnknownSize = -1
 
+// copyBytes estimates the size of the copy of a state on disk, as measured for orders: a snapshot is not compressed.
+func copyBytes(state uint64) uint64 { return state * 9 / 4 }
+
+// RoomForCopy returns how much free disk space a leader demands of a follower for the copy of a state with a size on disk.
+func RoomForCopy(state uint64) uint64 { return copyBytes(state) + state }
+
 // errCopyAgain makes Raft begin a copy anew.
 var errCopyAgain = errors.New("shard: the follower was not ready for a copy")
 
@@ -161,12 +167,12 @@ type copyTransport struct {
 func (t copyTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	size, estimated := req.Size, req.Size == UnknownSize
 	if estimated {
-		size = t.cfg.Stores.State.Bytes() * 9 / 4 // as measured for orders: a snapshot is not compressed
+		size = int64(copyBytes(uint64(t.cfg.Stores.State.Bytes())))
 	}
 	t.holds.begin(id, req.LastLogIndex)
 	// The follower stores the snapshot, and then makes its state of it.
 	need := uint64(size + t.cfg.Stores.State.Bytes())
-	if free, ok := t.room(id); !ok || free < need {
+	if free, ok := t.room(id, need); !ok || free < need {
 		t.holds.end(id, false)
 		if c, ok := data.(*stateCopy); ok {
 			_ = c.Close() // it never fails
@@ -192,11 +198,11 @@ func (t copyTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress
 }
 
 // room returns the free bytes on the disk of a follower, and whether it answers.
-func (c *copies) room(id raft.ServerID) (free uint64, ok bool) {
+func (c *copies) room(id raft.ServerID, need uint64) (free uint64, ok bool) {
 	if c.cfg.Room == nil {
 		return ^uint64(0), true
 	}
-	return c.cfg.Room(c.adapter.ctx, string(id))
+	return c.cfg.Room(c.adapter.ctx, string(id), need)
 }
 
 // serves reports whether this node still leads a follower in a term.
@@ -209,13 +215,13 @@ func (c *copies) awaitFollower(id raft.ServerID, term, need uint64) {
 	ticker := time.NewTicker(c.cfg.Timing.Heartbeat / 3)
 	defer ticker.Stop()
 	for told := false; c.serves(id, term); {
-		free, ok := c.room(id)
+		free, ok := c.room(id, need)
 		if ok && free >= need {
 			return
 		}
 		if ok && !told {
 			told = true
-			c.cfg.Logger.Warn("a follower needs a copy of the shard, but its disk has too little room: make room there, or enlarge the disk",
+			c.cfg.Logger.Warn("a follower needs a copy of the shard, but its disk has too little room: unless other copies to it are under way, make room there, or enlarge the disk",
 				"follower", string(id), "needs", wording.Bytes(need), "free", wording.Bytes(free))
 			defer c.adapter.activities.begin("waits until a follower has "+wording.Bytes(need)+" free for a copy", 0, false).end(nil)
 		}

@@ -146,7 +146,7 @@ func TestACopyWaitsForRoomAndSucceedsWhileWritesGoOn(t *testing.T) {
 		pass := make(chan struct{})
 		c := newStateCluster(t, fsm.LevelDisk, func(cfg *Config) {
 			cfg.TrailingBytes, cfg.Transport = 1, slowCopies{cfg.Transport.(testTransport), &begun, pass}
-			cfg.Room = func(context.Context, string) (uint64, bool) { return free.Load(), true }
+			cfg.Room = func(context.Context, string, uint64) (uint64, bool) { return free.Load(), true }
 			cfg.Machine.(*diskstate.Machine).SetCacheBytes(1 << 20)
 		}, "a", "b", "c")
 		leader := c.form()

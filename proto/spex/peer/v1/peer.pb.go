@@ -1828,7 +1828,9 @@ type StatusRequest struct {
 	// Return only the space and the memory.
 	SpaceOnly bool `protobuf:"varint,160,opt,name=space_only,json=spaceOnly,proto3" json:"space_only,omitempty"`
 	// Return only purged_erasure and purge_error.
-	PurgeOnly     bool `protobuf:"varint,400,opt,name=purge_only,json=purgeOnly,proto3" json:"purge_only,omitempty"`
+	PurgeOnly bool `protobuf:"varint,400,opt,name=purge_only,json=purgeOnly,proto3" json:"purge_only,omitempty"`
+	// Reserve so much disk space for a copy of the only group, if there is room.
+	CopyBytes     uint64 `protobuf:"varint,810,opt,name=copy_bytes,json=copyBytes,proto3" json:"copy_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1905,10 +1907,19 @@ func (x *StatusRequest) GetPurgeOnly() bool {
 	return false
 }
 
+func (x *StatusRequest) GetCopyBytes() uint64 {
+	if x != nil {
+		return x.CopyBytes
+	}
+	return 0
+}
+
 type StatusResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Groups  []*GroupStatus         `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Groups []*GroupStatus         `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	// For a request with copy_bytes: the free disk space that is not reserved for other copies.
+	CopyRoomBytes *uint64 `protobuf:"varint,810,opt,name=copy_room_bytes,json=copyRoomBytes,proto3,oneof" json:"copy_room_bytes,omitempty"`
+	Version       string  `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The node's clock when it answered, unix nanoseconds.
 	TimeUnixNano int64 `protobuf:"varint,110,opt,name=time_unix_nano,json=timeUnixNano,proto3" json:"time_unix_nano,omitempty"`
 	// How far that clock is ahead of the median of its peers' clocks; absent if the node
@@ -1973,6 +1984,13 @@ func (x *StatusResponse) GetGroups() []*GroupStatus {
 		return x.Groups
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetCopyRoomBytes() uint64 {
+	if x != nil && x.CopyRoomBytes != nil {
+		return *x.CopyRoomBytes
+	}
+	return 0
 }
 
 func (x *StatusResponse) GetVersion() string {
@@ -2104,7 +2122,9 @@ type GroupStatus struct {
 	// Set on a leader whose configuration is committed, with no change under way.
 	Settled bool `protobuf:"varint,133,opt,name=settled,proto3" json:"settled,omitempty"`
 	// How far the replica is with a copy that it sends, receives or loads, for people.
-	Activity      string `protobuf:"bytes,500,opt,name=activity,proto3" json:"activity,omitempty"`
+	Activity string `protobuf:"bytes,500,opt,name=activity,proto3" json:"activity,omitempty"`
+	// The size of the instances on disk. Releases that keep them in memory leave it out.
+	StateBytes    uint64 `protobuf:"varint,810,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2256,6 +2276,13 @@ func (x *GroupStatus) GetActivity() string {
 		return x.Activity
 	}
 	return ""
+}
+
+func (x *GroupStatus) GetStateBytes() uint64 {
+	if x != nil {
+		return x.StateBytes
+	}
+	return 0
 }
 
 // ReadReportsRequest asks any replica of a shard for the reports after an id. If there
@@ -3041,7 +3068,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\v2\x13.spex.state.v1.NodeR\x04node\"-\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xd1\x01\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xf1\x01\n" +
 	"\rStatusRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x1d\n" +
 	"\n" +
@@ -3051,12 +3078,15 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"space_only\x18\xa0\x01 \x01(\bR\tspaceOnly\x12\x1e\n" +
 	"\n" +
-	"purge_only\x18\x90\x03 \x01(\bR\tpurgeOnly\"\x8d\x05\n" +
+	"purge_only\x18\x90\x03 \x01(\bR\tpurgeOnly\x12\x1e\n" +
+	"\n" +
+	"copy_bytes\x18\xaa\x06 \x01(\x04R\tcopyBytes\"\xcf\x05\n" +
 	"\x0eStatusResponse\x121\n" +
-	"\x06groups\x18\x01 \x03(\v2\x19.spex.peer.v1.GroupStatusR\x06groups\x12\x18\n" +
+	"\x06groups\x18\x01 \x03(\v2\x19.spex.peer.v1.GroupStatusR\x06groups\x12,\n" +
+	"\x0fcopy_room_bytes\x18\xaa\x06 \x01(\x04H\x00R\rcopyRoomBytes\x88\x01\x01\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12$\n" +
 	"\x0etime_unix_nano\x18n \x01(\x03R\ftimeUnixNano\x121\n" +
-	"\x12clock_offset_nanos\x18o \x01(\x03H\x00R\x10clockOffsetNanos\x88\x01\x01\x12\x16\n" +
+	"\x12clock_offset_nanos\x18o \x01(\x03H\x01R\x10clockOffsetNanos\x88\x01\x01\x12\x16\n" +
 	"\x06alarms\x18p \x03(\tR\x06alarms\x12+\n" +
 	"\x05space\x18\xa0\x01 \x01(\v2\x14.spex.types.v1.SpaceR\x05space\x12.\n" +
 	"\x06memory\x18\xa1\x01 \x01(\v2\x15.spex.types.v1.MemoryR\x06memory\x12\x1c\n" +
@@ -3070,8 +3100,9 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotifications\x12&\n" +
 	"\x0epurged_erasure\x18\x90\x03 \x01(\x04R\rpurgedErasure\x12 \n" +
 	"\vpurge_error\x18\x91\x03 \x01(\tR\n" +
-	"purgeErrorB\x15\n" +
-	"\x13_clock_offset_nanos\"\xf0\x03\n" +
+	"purgeErrorB\x12\n" +
+	"\x10_copy_room_bytesB\x15\n" +
+	"\x13_clock_offset_nanos\"\x92\x04\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -3092,7 +3123,9 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\tnonvoters\x18\x83\x01 \x03(\tR\tnonvoters\x12\x19\n" +
 	"\aleading\x18\x84\x01 \x01(\bR\aleading\x12\x19\n" +
 	"\asettled\x18\x85\x01 \x01(\bR\asettled\x12\x1b\n" +
-	"\bactivity\x18\xf4\x03 \x01(\tR\bactivity\"\x8c\x02\n" +
+	"\bactivity\x18\xf4\x03 \x01(\tR\bactivity\x12 \n" +
+	"\vstate_bytes\x18\xaa\x06 \x01(\x04R\n" +
+	"stateBytes\"\x8c\x02\n" +
 	"\x12ReadReportsRequest\x12\x1e\n" +
 	"\bafter_id\x18\x01 \x01(\x04H\x00R\aafterId\x88\x01\x01\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
