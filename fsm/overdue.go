@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -10,6 +11,12 @@ import (
 func (v *InstanceView) Overdue() bool { return v.TimedOut || anyOverdue(v.rules) }
 
 func (in *instance) overdue() bool { return in.timedOut == in.seq || anyOverdue(in.rules) }
+
+// hasFindings is true at least if the conformance of the instance is forbidden, or it has a broken or an overdue rule.
+func (in *instance) hasFindings() bool {
+	return in.offModel || in.worst == conformance.Forbidden || in.trail != nil && len(in.trail.violations) > 0 ||
+		in.rules.GetBroken()|in.rules.GetLate() != 0 || anyOverdue(in.rules)
+}
 
 func anyOverdue(state *statev1.RuleState) bool {
 	return slices.ContainsFunc(state.GetDeadlines(), (*statev1.RuleDeadline).GetOverdue)

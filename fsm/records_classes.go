@@ -28,6 +28,7 @@ const (
 	hasPruneDeadline
 	// isLumped marks a class that has the instances of many states; see bounds.
 	isLumped
+	hasFindings
 )
 
 func (t traits) has(o traits) bool { return t&o != 0 }
@@ -75,6 +76,7 @@ func (p *specState) summarize(r *record) (s summary, soonest int64) {
 	in := r.live
 	s = summary{classKey{in.spec, in.state, isLive}, r.filing(0), in.incarnation, in.seq}
 	s.traits |= traits(flagIf(in.offModel, uint64(isOffModel)) | flagIf(in.overdue(), uint64(isOverdue)) | flagIf(s.due != noDeadline, uint64(hasRuleDeadline)))
+	s.traits |= traits(flagIf(in.hasFindings(), uint64(hasFindings)))
 	soonest = s.due
 	for _, kind := range [...]deadlineKind{timeoutDeadline, pruneDeadline} {
 		if d, ok := p.allows(kind, in); ok {

@@ -78,7 +78,7 @@ func (q *search) takes(r rank, at, createdAt int64) bool {
 
 // selects reports whether a search selects the instances of a class, or some of them if the class is lumped.
 func (s *Shard) selects(q *search, c *classKey) bool {
-	wanted := isLive | traits(flagIf(q.only.OffModel, uint64(isOffModel))|flagIf(q.only.Overdue, uint64(isOverdue)))
+	wanted := isLive | traits(flagIf(q.only.OffModel, uint64(isOffModel))|flagIf(q.only.Overdue, uint64(isOverdue))|flagIf(q.only.Findings, uint64(hasFindings)))
 	if c.traits&wanted != wanted || c.spec.Namespace != q.namespace || q.spec != "" && c.spec.Name != q.spec {
 		return false
 	}

@@ -175,3 +175,24 @@ func TestReplayedInstanceTimesOutByBothClocks(t *testing.T) {
 		w.want(fmt.Sprint(c.quiet, c.next), append(got, st.TimedOut), c.want)
 	}
 }
+
+func TestFindingsOfRulesAreIndexed(t *testing.T) {
+	w := newTills(t, loanRules)
+	w.begin("broken", "take 1 a", "put 1 a")
+	w.begin("fine", "put 1 a", "take 1 a", "put 1 a")
+	w.begin("late", "put 1 a", "take 1 a")
+	w.begin("overdue", "put 1 a", "take 1 a")
+	w.wait(5 * time.Minute)
+	w.step("late", "put 1 a")
+	for _, where := range []string{"in the cache", "in the store"} {
+		var ids []string
+		found, _, _ := w.s.Search("default", "", "", "", Only{Findings: true}, 10)
+		for _, c := range found {
+			ids = append(ids, c.Key.ID)
+		}
+		w.want(where, ids, "[broken late overdue]")
+		if _, err := w.s.Checkpoint(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

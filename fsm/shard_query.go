@@ -15,6 +15,8 @@ type Only struct {
 	OffModel bool
 	// Overdue stands for the instances for which InstanceView.Overdue is true.
 	Overdue bool
+	// Findings stands for the instances that are forbidden, or have a broken or an overdue rule. Others that deviate may come too.
+	Findings bool
 	// Since stands for instances whose last step or, if Created is set, whose initialisation is later. Zero stands for all.
 	Since   time.Time
 	Created bool

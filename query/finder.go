@@ -94,7 +94,7 @@ func (f *finder) only() fsm.Only {
 	if old := f.now.Add(-n.minAge); n.minAge > 0 && (until.IsZero() || old.Before(until)) {
 		until = old
 	}
-	only := fsm.Only{OffModel: n.offModel, Overdue: n.overdue, Unfinished: n.unfinished, Until: storable(until)}
+	only := fsm.Only{OffModel: n.offModel, Overdue: n.overdue, Findings: n.findings, Unfinished: n.unfinished, Until: storable(until)}
 	if only.Created = f.order == byCreation || f.order == byID && from.IsZero() && !n.createdFrom.IsZero(); only.Created {
 		from = n.createdFrom
 	}

@@ -6,6 +6,8 @@ import (
 	celast "cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
+
+	"github.com/spexio/spex/internal/conformance"
 )
 
 // needs is what an instance must be like to match an expression, as far as an index can tell. Zero values demand
@@ -17,7 +19,7 @@ type needs struct {
 	prefix  string
 	wholeID bool
 
-	offModel, overdue, unfinished bool
+	offModel, overdue, findings, unfinished bool
 
 	minAge, maxAge                         time.Duration
 	updatedFrom, updatedUntil, createdFrom time.Time
@@ -49,9 +51,13 @@ func (n *needs) add(e celast.Expr) {
 	case operators.Equals:
 		n.equal(args[0].AsIdent(), constantIn(args[1]))
 		n.equal(args[1].AsIdent(), constantIn(args[0]))
+	case operators.In:
+		n.findings = n.findings || listsRules(args[1])
 	case operators.Less, operators.LessEquals:
+		n.findings = n.findings || call.FunctionName() == operators.Less && hasRules(args[1], args[0])
 		n.below(args[0], args[1])
 	case operators.Greater, operators.GreaterEquals:
+		n.findings = n.findings || call.FunctionName() == operators.Greater && hasRules(args[0], args[1])
 		n.below(args[1], args[0])
 	case overloads.StartsWith:
 		if text, ok := constantIn(args[0]).(string); ok && call.Target().AsIdent() == "id" && !n.wholeID {
@@ -77,6 +83,8 @@ func (n *needs) equal(name string, value any) {
 			n.spec = value
 		case "state":
 			n.state = value
+		case "conformance":
+			n.findings = n.findings || value == conformance.Forbidden
 		case "id":
 			n.prefix, n.wholeID = value, true
 		}
@@ -99,6 +107,26 @@ func (n *needs) below(low, high celast.Expr) {
 	case "created":
 		n.createdFrom = timeIn(low)
 	}
+}
+
+// listsRules reports whether an expression is broken_rules, overdue_rules, or a sum of these.
+func listsRules(e celast.Expr) bool {
+	if call := e.AsCall(); e.Kind() == celast.CallKind && call.FunctionName() == operators.Add {
+		return listsRules(call.Args()[0]) && listsRules(call.Args()[1])
+	}
+	return e.AsIdent() == "broken_rules" || e.AsIdent() == "overdue_rules"
+}
+
+// hasRules reports whether high > low says that such a list is not empty.
+func hasRules(high, low celast.Expr) bool {
+	call := high.AsCall()
+	if least, ok := constantIn(low).(int64); !ok || least < 0 || high.Kind() != celast.CallKind || call.FunctionName() != overloads.Size {
+		return false
+	}
+	if call.IsMemberFunction() {
+		return listsRules(call.Target())
+	}
+	return listsRules(call.Args()[0])
 }
 
 // constantIn returns the value of a constant, and nil for any other expression.
