@@ -20,9 +20,9 @@ import (
 
 var servers = flag.String("servers", "", "the spex that the benchmarks start, with its flags")
 
-// namedServers returns the system of -servers, or skips the benchmark.
-func namedServers(b *testing.B) *system {
-	command := strings.Fields(*servers)
+// namedSystem returns the system of a flag such as -servers, or skips the benchmark.
+func namedSystem(b *testing.B, named string) *system {
+	command := strings.Fields(named)
 	if len(command) == 0 {
 		b.Skip("name a binary of spex with -servers")
 	}
@@ -40,7 +40,7 @@ type deploy struct {
 // BenchmarkBadDeploy compares the processor time of three servers for orders with seven forbidden steps to that for
 // correct orders. Each iteration is one run of every deploy; the results are medians.
 func BenchmarkBadDeploy(b *testing.B) {
-	c, err := namedServers(b).start(b.Context(), filepath.Join(b.TempDir(), "cluster"), false)
+	c, err := namedSystem(b, *servers).start(b.Context(), filepath.Join(b.TempDir(), "cluster"), false)
 	defer func() { check(b, c.stop()) }()
 	check(b, err)
 	m, err := client.Dial(b.Context(), client.Options{Addresses: c.ports.client})
