@@ -26,3 +26,10 @@ func TestWhatASplitWaitsFor(t *testing.T) {
 		}
 	}
 }
+
+func TestRepairsComeBeforeSplits(t *testing.T) {
+	well, lost := plan.State{Nodes: []plan.Node{{Alive: true}}}, plan.State{Nodes: []plan.Node{{Alive: true}, {}}}
+	if move := make([]plan.Change, 1); !mayRepair(lost, move) || mayRepair(well, move) || mayRepair(lost, nil) {
+		t.Error("only changes while a node is lost go first")
+	}
+}

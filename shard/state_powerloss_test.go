@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -186,10 +187,21 @@ func (im image) start(c *stateCluster, inMemory bool) (window string, err error)
 			return window, fmt.Errorf("the node does not lead: %+v", g.Status())
 		}
 	}
+	indexed, _, _ := disk.shard.Later(orderKey(0).Namespace, "", "", "", false, time.Unix(1, 0), len(c.orders))
+	found := 0
 	for i, at := range c.orders {
-		if _, ok := disk.shard.Instance(orderKey(i)); !ok && at <= im.promised {
+		v, ok := disk.shard.Instance(orderKey(i))
+		switch listed := slices.ContainsFunc(indexed, func(o fsm.Candidate) bool { return o.Key == orderKey(i) }); {
+		case !ok && at <= im.promised:
 			return window, fmt.Errorf("the order of entry %d is lost", at)
+		case ok && (v.Incarnation != at || v.Seq != 1 || !listed):
+			return window, fmt.Errorf("the order of entry %d is %+v; listed: %t", at, v, listed)
+		case ok:
+			found++
 		}
+	}
+	if counted := disk.shard.Stats().Instances; counted != found || len(indexed) != found {
+		return window, fmt.Errorf("of %d orders, the shard counts %d and lists %d", found, counted, len(indexed))
 	}
 	return window, nil
 }

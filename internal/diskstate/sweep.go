@@ -18,21 +18,21 @@ const (
 // sweeping says when the next step of a sweep may begin.
 type sweeping struct {
 	mu sync.Mutex // guards the fields below
-	// afterSplit is the end of sweepDelay, and afterStep that of the last turn or pause.
-	afterSplit, afterStep time.Time
+	// afterStep is the end of the last turn or pause. held is one that no step shortens.
+	afterStep, held time.Time
 }
 
 func (s *sweeping) delay() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.afterSplit = time.Now().Add(sweepDelay)
+	s.held = time.Now().Add(sweepDelay)
 }
 
 // begin returns how long to wait. If that is 0, the caller has the turn, and calls end.
 func (s *sweeping) begin() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	wait := max(time.Until(s.afterSplit), time.Until(s.afterStep), 0)
+	wait := max(time.Until(s.held), time.Until(s.afterStep), 0)
 	if wait == 0 {
 		s.afterStep = time.Now().Add(sweepTurn)
 	}
@@ -44,7 +44,9 @@ func (s *sweeping) end(took time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	pause := max((sweepShare-1)*took, sweepPause)
-	s.afterStep = time.Now().Add(pause)
+	if s.afterStep = time.Now().Add(pause); took > sweepTurn && s.afterStep.After(s.held) {
+		s.held = s.afterStep // another machine may have the turn by now, and end it with a shorter pause
+	}
 	return pause
 }
 

@@ -2,15 +2,18 @@ package golden
 
 import (
 	"context"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/diskspace"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard/store"
 )
@@ -75,5 +78,48 @@ func TestConversion(t *testing.T) {
 		case <-ctx.Done():
 			t.Fatal("the full snapshots are still there")
 		}
+	}
+}
+
+// The ticket t-2 got its deadline of 90 days from an earlier release. It passes once, whatever restarts follow.
+func TestADeadlineOutlivesTheConversion(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	unpack(t, "level-4/data.tar.gz", dir)
+	stored := time.Date(2026, 12, 25, 0, 0, 0, 0, time.UTC)
+	for _, day := range []int{89, 91, 92} {
+		t.Run(fmt.Sprint("day ", day), func(t *testing.T) {
+			s := open(t, filepath.Join(dir, "data"), stored.AddDate(0, 0, day))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			c, err := client.Dial(ctx, client.Options{Addresses: []string{s.Addr()}, Namespace: "shop"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			if _, err := c.FinishUpgrade(ctx); err != nil {
+				t.Fatal(err)
+			}
+			var got, want []string
+			if day > 90 {
+				want = []string{"t-2"}
+			}
+			heartbeats := 0
+			for r, err := range c.Watch(ctx, client.WatchOptions{
+				Oldest: true, Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_TIMEOUT}, Heartbeat: 100 * time.Millisecond,
+				OnProgress: func(client.WatchProgress) {
+					if heartbeats++; heartbeats > 8 && len(got) >= len(want) {
+						cancel()
+					}
+				},
+			}) {
+				if err == nil {
+					got = append(got, r.GetInstance())
+				}
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%q have timed out, want %q", got, want)
+			}
+		})
 	}
 }

@@ -19,9 +19,15 @@ func inZones(zones []string) func(int, *server.Config) {
 	}
 }
 
-// loseZone kills the nodes of a zone. Every shard must take a step, and the catalog a specification.
+// loseZone kills the nodes of a zone. Every shard must have its instance and take a step, and the catalog a specification.
 func loseZone(t *testing.T, c *Cluster, zones []string, zone string) {
 	t.Helper()
+	var ids []string
+	apply(t, c.Client(), pingPong("before"))
+	for shard := range uint32(c.opts.Shards) {
+		ids = append(ids, inShard(t, c.opts.Shards, shard+1, "zones", 0))
+		mustInit(t, c.Client(), "before", ids[shard])
+	}
 	var left []int
 	for node := range zones {
 		if zones[node] == zone {
@@ -32,8 +38,8 @@ func loseZone(t *testing.T, c *Cluster, zones []string, zone string) {
 	}
 	cl := c.Client(left...)
 	apply(t, cl, pingPong("zones"))
-	for shard := range uint32(c.opts.Shards) {
-		mustInit(t, cl, "zones", inShard(t, c.opts.Shards, shard+1, "zones", 0))
+	for _, id := range ids {
+		step(t, cl, id, "ping", "right", client.WithExpectedSeq(2))
 	}
 }
 
