@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/changesum"
 	"github.com/spexio/spex/internal/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -188,7 +187,7 @@ func retireAcrossSplits(t testing.TB, c *Cluster, cl *client.Client) {
 	mustInit(t, cl, "old", id)
 	def.Transitions = append(def.Transitions, &typesv1.Transition{From: "left", Action: "rest", To: "right"})
 	apply(t, cl, def)
-	if _, err := cl.ChangeSettings(ctx, client.SettingsChange{SpecVersions: new(uint64(1)), RequestWindow: new(fsm.MinRequestWindow)}); err != nil {
+	if _, err := cl.ChangeSettings(ctx, client.SettingsChange{SpecVersions: new(uint64(1))}); err != nil {
 		t.Fatal(err)
 	}
 	retired := func() bool {
@@ -204,6 +203,6 @@ func retireAcrossSplits(t testing.TB, c *Cluster, cl *client.Client) {
 	if _, err := cl.Delete(ctx, id); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(fsm.MinRequestWindow) // its tombstone needs the version too
+	mustInit(t, cl, "old", id) // the tombstone would keep the version too
 	Eventually(t, "the version to be retired", retired)
 }
