@@ -69,12 +69,13 @@ func (d *database) await(what string, ok func() bool) {
 	}
 }
 
-// settle waits until Spex has every change so far.
+// settle waits until Spex has every change so far. The slot must stream: it is also active while the server copies it to its name.
 func (d *database) settle() {
 	d.Helper()
 	end := d.sql("select pg_current_wal_flush_lsn()")[0][0]
 	d.await("the slot to reach "+end, func() bool {
-		return len(d.sql("select 1 from pg_replication_slots where slot_name = 'spex_jobs' and active and confirmed_flush_lsn >= '%s'", end)) == 1
+		return len(d.sql("select 1 from pg_replication_slots join pg_stat_replication on pid = active_pid "+
+			"where slot_name = 'spex_jobs' and state = 'streaming' and confirmed_flush_lsn >= '%s'", end)) == 1
 	})
 }
 
