@@ -41,9 +41,9 @@ func TestDirectoryOfARelease(t *testing.T) {
 }
 
 // filled returns a closed directory whose log is cut, with instances that take several blocks.
-func filled(t *testing.T) (dir string, ids []string) {
+func filled(t *testing.T, snapshotBytes int64) (dir string, ids []string) {
 	dir = t.TempDir()
-	m := open(t, Options{Dir: dir, SnapshotBytes: 30_000})
+	m := open(t, Options{Dir: dir, SnapshotBytes: snapshotBytes})
 	must(m.ApplySpecification(t.Context(), point("point")))(t)
 	for i := range 8 {
 		ids = append(ids, fmt.Sprint("i", i))
@@ -58,7 +58,7 @@ func filled(t *testing.T) (dir string, ids []string) {
 }
 
 func TestLostStateIsRefused(t *testing.T) {
-	dir, _ := filled(t)
+	dir, _ := filled(t, 30_000)
 	check(t, os.RemoveAll(filepath.Join(dir, stateDir)))
 	if _, err := Open(t.Context(), Options{Dir: dir}); !errors.Is(err, diskstate.ErrDamaged) {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestLostStateIsRefused(t *testing.T) {
 }
 
 func TestDamageIsNeverNotFound(t *testing.T) {
-	dir, ids := filled(t)
+	dir, ids := filled(t, 0) // one checkpoint, so the middle of its table has records alone, which Open does not read
 	for _, table := range must(filepath.Glob(filepath.Join(dir, stateDir, "*", "*", "*.sst")))(t) {
 		if data := must(os.ReadFile(table))(t); len(data) > 10_000 {
 			data[len(data)/2] ^= 1

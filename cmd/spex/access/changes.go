@@ -34,7 +34,7 @@ func NewChangesCommand(a *cli.App) *cobra.Command {
 		Use:   "changes",
 		Short: "Show the audit log: who changed specifications, models, settings, nodes and tokens",
 		Long: `Show the audit log: who changed specifications, models and reviews of the
-namespace, newest first; with --all also settings, nodes, tokens and other
+namespace, newest first; with --all also settings, nodes, shards, tokens and other
 namespaces. The records stay when what they are about is deleted.`,
 		Example: "  spex changes --all --since 168h",
 		Args:    cobra.NoArgs,
@@ -68,8 +68,12 @@ namespaces. The records stay when what they are about is deleted.`,
 }
 
 func drawChanges(w io.Writer, p cli.Painter, list []changeJSON, all bool) {
-	if len(list) == 0 {
+	switch {
+	case len(list) == 0 && all:
 		cli.Println(w, "No changes.")
+		return
+	case len(list) == 0:
+		cli.Println(w, "No changes in this namespace. --all shows those of the whole cluster.")
 		return
 	}
 	t := cli.NewTable("TIME", "WHO", "FROM", "WHAT", "SUBJECT", "DETAIL")

@@ -71,6 +71,9 @@ Shards cannot be merged. To stop splitting, give the number that the cluster has
 				} else {
 					resp.Layout, err = c.Shards(cmd.Context())
 				}
+				if err == nil && wanted > 0 && len(resp.GetLayout().GetSplits()) > 0 {
+					noteAbsentNodes(cmd.Context(), a, c)
+				}
 				if err == nil && wait.wait {
 					resp.Layout, err = wait.split(cmd.Context(), a, c)
 				}
@@ -86,6 +89,16 @@ Shards cannot be merged. To stop splitting, give the number that the cluster has
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the splits, and change nothing")
 	wait.flags(cmd, "wait until the last split has finished")
 	return cmd
+}
+
+// noteAbsentNodes warns of nodes that would miss the splits. Without a status it says nothing.
+func noteAbsentNodes(ctx context.Context, a *cli.App, c *client.Client) {
+	status, _ := c.Status(ctx, false)
+	for _, n := range status.GetNodes() {
+		if !n.GetReachable() {
+			a.Notef("node %s does not respond: shards that split meanwhile have a replica fewer until it has caught up", nodeLabel(n.GetId(), n.GetName()))
+		}
+	}
 }
 
 // wantedShards checks the command line, and returns its number of shards, 0 for none.
