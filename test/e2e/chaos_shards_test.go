@@ -93,7 +93,7 @@ func TestFailpointSplitting(t *testing.T) {
 		if inNetwork(t, failpointBinary) {
 			s := startSplitting(t, "kill@1", splitStages())
 			s.throughAllStages(s.reviveDead)
-			s.disarm()
+			s.rearm()
 			s.finish()
 		}
 	})
@@ -171,6 +171,9 @@ func (s *splitting) throughAllStages(tend func(*node)) {
 		if tries == 3 {
 			t.Fatalf("no node has suffered at %v", slices.Sorted(maps.Keys(s.left)))
 		}
+		if tries > 0 {
+			s.rearm() // a stage may have passed during the fault at another, and would again
+		}
 		s.shards++
 		split := s.a.startSpex("cluster", "shards", fmt.Sprint(s.shards), "--wait", "--within", "2m")
 		done := make(chan result, 1)
@@ -187,8 +190,8 @@ func (s *splitting) throughAllStages(tend func(*node)) {
 	}
 }
 
-// disarm starts the nodes again without failpoints, which they may still reach, for example while they catch up.
-func (s *splitting) disarm() {
+// rearm starts the nodes again with the stages that are left. They may still reach the others, for example while they catch up.
+func (s *splitting) rearm() {
 	for _, nd := range s.a.nodes {
 		_ = nd.cmd.Process.Kill() // fails if it has died meanwhile
 		<-nd.done
