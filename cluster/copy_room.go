@@ -51,7 +51,11 @@ func (r *reservations) ask(shard uint32, need, free uint64, copying func(shard u
 func (n *Node) reserveForCopy(shard uint32, need uint64) (left uint64) {
 	return n.reserved.ask(shard, need, n.spare(n.space.Message()), func(id uint32) bool {
 		r, _ := n.replica(id)
-		return r != nil && r.group.Status().Activity != ""
+		if r == nil {
+			return false
+		}
+		status := r.group.Status()
+		return status.Activity != "" && !status.Leading // a leader sends copies, which needs no room here
 	})
 }
 
