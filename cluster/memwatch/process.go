@@ -45,7 +45,8 @@ var sampleNames = []string{
 
 const (
 	// softSlack is the part of the limit that the Go runtime leaves free, besides the memory that it does
-	// not manage. It may exceed its limit a little, and the other memory grows between two measurements: so it is at least minSlack.
+	// not manage. It may exceed its limit a little. minSlack is the least that it leaves, since the other memory grows
+	// between two measurements.
 	softSlack, minSlack = 16, 32 << 20
 	// staleShare is the part of the limit that is allocated before a Process collects garbage itself. Once
 	// little memory is free, shortShare counts instead, to notice soon that deletions have made room.
@@ -96,7 +97,7 @@ func (p *Process) Measure() (store.Usage, error) {
 		p.limit, p.searched = p.limit.current(), time.Now()
 	}
 	r := p.read()
-	if r.outside > p.limit.Bytes/3 { // more than Pebble's caches, unless the limit is small
+	if r.outside > p.limit.Bytes/3 { // so much only with a small limit, or if malloc keeps free pages
 		trimArenas()
 		r = p.read()
 	}

@@ -8,7 +8,7 @@ import (
 const (
 	// The machines of a budget sweep for at most 1/sweepShare of the time together, and pause for at least sweepPause after a step.
 	sweepShare, sweepPause = 4, 10 * time.Millisecond
-	// sweepDelay is the time from a split until any of them sweeps again. Splits come in rows: the next one should have the
+	// sweepDelay is the time from a split until any of them sweeps again. Splits come in series: the next one should have the
 	// processors and the disk, and may leave more to sweep out of the same store.
 	sweepDelay = 5 * time.Second
 	// sweepTurn is how long the others wait for a machine that has begun a step.
