@@ -17,11 +17,6 @@ import (
 // MaxAfter bounds the request ids by which a step names the steps that it follows from.
 const MaxAfter = causes.MaxSteps
 
-// levelCauses is the feature level from which a cluster can hold a step until the steps that it
-// follows from have happened, and can determine the state to which a step leads if the step names
-// none.
-const levelCauses = 3
-
 // after checks the ids of the requests that a step follows from, sorts them, and removes
 // duplicates.
 func (c *checks) after(r *spexv1.TransitionRequest) {

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -16,29 +18,30 @@ import (
 // specification, those that were removed from it, and those that it forbids.
 const MaxListedTransitions = 100
 
-// levelIntroduce is the feature level from which a cluster can bring back an earlier version of a
-// specification, adopt transitions from the model of the previous version, and begin with the
-// specification as the model.
-const levelIntroduce = 2
-
 // Introduces reports whether the cluster's feature level has the command IntroduceSpecification,
 // which can also bring back an earlier version. Below that level, ApplySpecification is used.
-func Introduces(c fsm.Cluster) bool { return c.FeatureLevel >= levelIntroduce }
+func Introduces(c fsm.Cluster) bool { return c.FeatureLevel >= feature.Introduce }
 
 // CheckFeatures refuses a specification that needs a higher feature level than the cluster has.
 func CheckFeatures(c fsm.Cluster, s *typesv1.Specification) error {
 	if c.FeatureLevel < fsm.LevelRules && (len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0) {
 		return needsRules(c, fmt.Sprintf("the specification %q has rules, data, timeouts or a description", s.GetName()))
 	}
-	if c.FeatureLevel < levelCauses && (len(s.GetParts()) > 0 || s.GetCauseTimeout() != nil) {
+	for _, r := range s.GetRules() {
+		if level := rules.Level(r); c.FeatureLevel < level {
+			return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
+				"the rule %q of the specification %q needs feature level %d, and the cluster has level %d: upgrade all nodes first", r.GetName(), s.GetName(), level, c.FeatureLevel)
+		}
+	}
+	if c.FeatureLevel < feature.Causes && (len(s.GetParts()) > 0 || s.GetCauseTimeout() != nil) {
 		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-			"the specification %q uses parts or cause_timeout. They need feature level %d, and the cluster has level %d: upgrade all nodes first", s.GetName(), levelCauses, c.FeatureLevel)
+			"the specification %q uses parts or cause_timeout. They need feature level %d, and the cluster has level %d: upgrade all nodes first", s.GetName(), feature.Causes, c.FeatureLevel)
 	}
 	if Introduces(c) || s.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_UNSPECIFIED && s.GetErrorPolicy().GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 		return nil
 	}
 	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-		"the specification %q uses 'model: specification' or on_error.coverage_gap. They need feature level %d, and the cluster has level %d: upgrade all nodes first", s.GetName(), levelIntroduce, c.FeatureLevel)
+		"the specification %q uses 'model: specification' or on_error.coverage_gap. They need feature level %d, and the cluster has level %d: upgrade all nodes first", s.GetName(), feature.Introduce, c.FeatureLevel)
 }
 
 // CheckKnown refuses a specification with fields, at any depth, that only a newer release knows. This

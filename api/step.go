@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/observed"
 	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -52,7 +53,7 @@ func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
 	if c.FeatureLevel < fsm.LevelRules && observed.Is(r) {
 		return needsRules(c, fmt.Sprintf("the step of %q has no action, or has from_state, position, spec or another field for running systems", r.Id))
 	}
-	if c.FeatureLevel >= levelCauses {
+	if c.FeatureLevel >= feature.Causes {
 		return nil
 	}
 	r.After = nil
@@ -60,7 +61,7 @@ func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
 		return nil
 	}
 	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-		"the step %q names no state. That needs feature level %d, and the cluster has level %d: name the state, or upgrade all nodes first", r.Action, levelCauses, c.FeatureLevel)
+		"the step %q names no state. That needs feature level %d, and the cluster has level %d: name the state, or upgrade all nodes first", r.Action, feature.Causes, c.FeatureLevel)
 }
 
 // StepCommand returns the command for a Transition request. specs are the only specifications whose

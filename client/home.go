@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -27,8 +28,6 @@ const (
 	homeFile = "cluster"
 	// unnamedCluster stands for a cluster that has stored steps, and whose id the client does not know.
 	unnamedCluster = "unknown"
-	// levelClusterID is the feature level from which servers name their cluster.
-	levelClusterID = 6
 	// admitFor is how long the client relies on what a node has said about its cluster, for ordinary calls. Behind a
 	// proxy, the cluster may change while the connection stays.
 	admitFor = 250 * time.Millisecond
@@ -160,7 +159,7 @@ func (h *home) check(ctx context.Context, ep *endpoint, applying bool) error {
 	}
 	theirs, ours, dir := v.GetClusterId(), *cmp.Or(h.id.Load(), new(string)), h.c.opts.Async.Dir
 	switch {
-	case theirs == "" && v.GetFeatureLevel() >= levelClusterID:
+	case theirs == "" && v.GetFeatureLevel() >= feature.ClusterID:
 		return &Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Code: codes.Unavailable, Message: "the node at " + ep.address + " has not joined a cluster yet"}
 	case theirs != "" && (theirs == ours || v.GetRestored() || theirs == h.saved()):
 	case ours == "" && (applying || dir == ""): // the first cluster of this client

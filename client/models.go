@@ -6,22 +6,17 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-)
-
-// The feature levels from which servers know the fields of a specification that were added after the first release.
-const (
-	levelFirstModel = 2
-	levelRules      = 7
 )
 
 // requireFeatures refuses a server of an earlier release that would drop a part of the
 // specification.
 func requireFeatures(ctx context.Context, ep *endpoint, s *typesv1.Specification) error {
-	level, fields := uint32(levelFirstModel), "model: specification and on_error.coverage_gap"
+	level, fields := uint32(feature.Introduce), "model: specification and on_error.coverage_gap"
 	if len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0 {
-		level, fields = levelRules, "rules, data, timeouts, description and on_error.rule"
+		level, fields = feature.Rules, "rules, data, timeouts, description and on_error.rule"
 	} else if s.GetFirstModel() <= typesv1.FirstModel_FIRST_MODEL_LEARNED && s.GetErrorPolicy().GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/cluster/states"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/shardparts"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -119,14 +120,11 @@ func (n *Node) LastBackup() (at time.Time) {
 	return at
 }
 
-// levelBackupRole is the first feature level at which all nodes know the role backup.
-const levelBackupRole = 6
-
 // checkBackupRole refuses the role backup while nodes of an earlier release may be there: they would halt at it.
 func checkBackupRole(c fsm.Cluster, grants []*typesv1.Grant) error {
-	if c.FeatureLevel < levelBackupRole && slices.ContainsFunc(grants, func(g *typesv1.Grant) bool { return g.GetRole() == auth.Backup }) {
+	if c.FeatureLevel < feature.BackupRole && slices.ContainsFunc(grants, func(g *typesv1.Grant) bool { return g.GetRole() == auth.Backup }) {
 		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-			"the role backup needs feature level %d, and the cluster has level %d: finish the upgrade first, or grant operator", levelBackupRole, c.FeatureLevel)
+			"the role backup needs feature level %d, and the cluster has level %d: finish the upgrade first, or grant operator", feature.BackupRole, c.FeatureLevel)
 	}
 	return nil
 }

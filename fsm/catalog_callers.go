@@ -9,10 +9,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// LevelCallers is the first feature level at which the catalog keeps tokens and records who changed what,
-// and at which commands can name the only specifications that their caller may touch.
-const LevelCallers = 4
-
 // Change records who changed something in the catalog.
 type Change = callers.Change
 

@@ -10,11 +10,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// levelIntroduce is the first feature level with the command IntroduceSpecification, which replaces
-// ApplySpecification. It can restore an earlier version of a specification, and a new version can adopt the
-// model of the previous version.
-const levelIntroduce = 2
-
 // applyRaise raises the feature level of the cluster, so that the leaders of all groups may write entries of
 // that level.
 func (c *Catalog) applyRaise(r *statev1.RaiseFeatureLevel) Result {

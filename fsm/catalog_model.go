@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -161,7 +162,7 @@ func (c *Catalog) applyDeleteSpecification(d *statev1.DeleteSpecification) Resul
 		return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q", d.GetName(), d.GetNamespace())
 	}
 	all := []*specVersion{v}
-	if c.level >= levelIntroduce {
+	if c.level >= feature.Introduce {
 		all = c.versions(d.GetNamespace(), d.GetName())
 	}
 	for _, old := range all {

@@ -5,9 +5,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// LevelNotes is the first feature level at which the catalog keeps notes; see package notes.
-const LevelNotes = 4
-
 // Note returns what a task of the catalog's leader has kept under a name, nil if there is nothing. The caller must not
 // change it.
 func (c *Catalog) Note(name string) []byte {

@@ -23,9 +23,6 @@ const (
 	MaxDeadAfter = 10 * 365 * 24 * time.Hour
 )
 
-// LevelZones is the first feature level at which the catalog has the zones of nodes and the setting AutoSplit.
-const LevelZones = 8
-
 // placing is the part of the catalog that controls the placement of replicas. states has no entry for nodes that
 // are ACTIVE. Nodes that are GONE have an entry only in states, not in Catalog.nodes.
 type placing struct {

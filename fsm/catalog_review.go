@@ -138,10 +138,6 @@ func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, o
 	return m, transitions, nil
 }
 
-// LevelAnswers is the first feature level at which a person can answer for a transition that the model has without a
-// review, because it learned or imported the transition.
-const LevelAnswers = 4
-
 // applyAccept adds transitions to the model. The newest decision of a person counts, also for transitions that the model
 // has already: the end of the acceptance removes them. api.Review leaves out those that the specification allows.
 func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) Result {

@@ -219,6 +219,9 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 		b.placements = append(b.placements, kind.Placement)
 	case *statev1.Record_SpecVersion:
 		v := kind.SpecVersion
+		if err := checkReadable(v.GetSpecification()); err != nil {
+			return err
+		}
 		b.specs.Set(&specVersion{key: SpecKeyOf(v.GetSpec()), definition: v.GetSpecification(), appliedAt: v.GetAppliedAt(), deleted: v.GetDeleted(), introduced: v.GetIntroduced()})
 	case *statev1.Record_CatalogModel:
 		m := kind.CatalogModel

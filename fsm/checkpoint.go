@@ -11,9 +11,6 @@ import (
 	"github.com/spexio/spex/internal/kv"
 )
 
-// LevelDisk is the first feature level at which a replica need not write full snapshots: every node can open its checkpoints.
-const LevelDisk = 8
-
 // memoryCacheBytes is the cache of a shard whose store is in memory.
 const memoryCacheBytes = 32 << 20
 

@@ -17,9 +17,6 @@ import (
 // caller, and reaches the deviations that a restore has put on another shard than their instance. The catalog erases
 // its own copies last, when no shard can hand over new ones.
 
-// LevelErasure is the first feature level at which the machines erase instances.
-const LevelErasure = 6
-
 // erasedID stands for the identifier of an erased instance in what stays: deviations and reports.
 const erasedID = "(erased)"
 

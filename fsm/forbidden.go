@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -18,7 +19,7 @@ import (
 // learns reports whether two conditions hold: the model accepts steps that it does not know, and the feature level of
 // the entry allows the machine to check such steps against the specification.
 func (s *Shard) learns(p *specState) bool {
-	return s.level >= levelCounts && p.mode == typesv1.ModelMode_MODEL_MODE_LEARNING ||
+	return s.level >= feature.Counts && p.mode == typesv1.ModelMode_MODEL_MODE_LEARNING ||
 		s.level >= LevelLookup && p.mode == typesv1.ModelMode_MODEL_MODE_SEALING // for the steps that it has learned
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -273,7 +274,7 @@ func (s *Shard) reportViolations(p *specState, key Key, in *instance, found []*v
 		r := &statev1.ReportRecord{
 			Kind: typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, Spec: in.spec.Proto(), State: in.state, Step: o.ref.Proto(),
 			Transition: transitionProto(o.t), RunViolation: v.record, Origin: o.origin,
-			Rejected: !learning && (s.level < levelCounts || in.history.leftModel(seq)) && rejectsForbidden(p.definition.GetErrorPolicy()),
+			Rejected: !learning && (s.level < feature.Counts || in.history.leftModel(seq)) && rejectsForbidden(p.definition.GetErrorPolicy()),
 		}
 		if s.level >= LevelLookup {
 			r.EventTime, r.AlsoDeviation = o.event, !learning && in.history.at(seq).verdict != typesv1.Verdict_VERDICT_OK

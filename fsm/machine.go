@@ -15,42 +15,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// FeatureLevel is the newest level of entries that this build can apply. A
-// leader proposes nothing above the level that the catalog allows.
-const FeatureLevel = 8
-
-// levelCounts is the first feature level at which shards count transitions, and follow the runs of instances
-// while a model learns.
-const levelCounts = 2
-
-// levelCauses is the first feature level at which a step can name the requests that it follows from, and can
-// leave out its state. Two rules about repeated requests also begin at this level. If a stored step already has the
-// expected_seq of a request, the request counts as a repetition only if the shard knows its id or may have
-// forgotten it (see outOfSequence). And a repetition may have another event time (see bodyOf).
-const levelCauses = 3
-
-// levelFastClocks is the first feature level at which the requests of a client whose clock is fast do not make an
-// identifier refuse the new requests of other clients (see requests.Ahead).
-const levelFastClocks = 4
-
-// levelAbortedSeal is the first feature level at which a model learns the steps that waited for an aborted seal as if they
-// had come after it: up to its limit, and with a report about those that the specification forbids.
-const levelAbortedSeal = 4
-
-// levelEventTimes is the first feature level at which a deviation has the event times of its first and last step.
-const levelEventTimes = 4
-
-// LevelBehind is the first feature level at which a step can name the request that must have stored the step before it.
-const LevelBehind = 4
-
-// LevelLookup is the first feature level at which a shard looks up the steps of a specification that is its own model,
-// and knows which transitions are accepted. From this level on it also releases held steps causes first, keeps lost steps
-// and timeouts with their instances, asks the specification which states are terminal, and makes room for new deviations.
-const LevelLookup = 5
-
-// LevelRules is the first feature level with the data of steps, rules, timeouts by state, withdrawn timeouts, and observations.
-const LevelRules = 7
-
 // maxTime bounds the clock of a machine, so that adding any of its durations to
 // a time cannot overflow.
 const maxTime = math.MaxInt64 / 2

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -101,14 +102,10 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
 	return c.done(c.restore.GetRevision(), true)
 }
 
-// levelRestoreOverDeleted is the first feature level at which deleted specifications, such as that of a drill, do not
-// stand in the way of a restore. The node that proposes the restore checks that they have no instances.
-const levelRestoreOverDeleted = 6
-
 // inUse returns a specification that a restore must not replace, or nil.
 func (c *Catalog) inUse() (found *specVersion) {
 	c.specs.Scan(func(v *specVersion) bool {
-		if !v.deleted || c.level < levelRestoreOverDeleted {
+		if !v.deleted || c.level < feature.RestoreOverDeleted {
 			found = v
 		}
 		return found == nil

@@ -9,9 +9,6 @@ import (
 // when it begins and ends, and the leader of each shard proposes the same to its shard. In between, a shard takes
 // records and refuses all else, and its deadlines stand still.
 
-// LevelRestore is the first feature level at which the machines take the records of a backup.
-const LevelRestore = 4
-
 // restore is the newest restore that a shard follows.
 type restore struct {
 	state *statev1.Restore

@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -14,7 +15,7 @@ import (
 // stored step.
 func (s *Shard) outOfSequence(rec *record, want uint64, id string, asked model.Transition) Result {
 	inst := rec.live
-	if 1 < want && want <= inst.seq && (s.level < levelCauses || rec.mayHaveForgotten(want, id)) {
+	if 1 < want && want <= inst.seq && (s.level < feature.Causes || rec.mayHaveForgotten(want, id)) {
 		past := want < inst.history.first
 		if !past && inst.history.has(want) {
 			st := inst.history.at(want)

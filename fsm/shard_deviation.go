@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/deviationsum"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -30,7 +31,7 @@ type occurrence struct {
 func (s *Shard) occurrenceAt(p *specState, key Key, in *instance, seq uint64) occurrence {
 	st := in.history.at(seq)
 	o := occurrence{ref: StepRef{Key: key, Incarnation: in.incarnation, Seq: seq}, t: *st.t, at: st.time, data: st.data, judgement: st.judgement, origin: st.origin}
-	if s.level >= levelEventTimes {
+	if s.level >= feature.EventTimes {
 		o.event = st.eventTime
 	}
 	if _, v := p.conformanceAt(&in.history, in.trail, seq); v != nil && s.level >= LevelLookup {

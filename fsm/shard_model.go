@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/lookup"
 	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/model"
@@ -285,7 +286,7 @@ func (s *Shard) arrive(p *specState, w *awaitingStep) bool {
 		_, known = p.learned.Get(*w.transition)
 	}
 	if !known {
-		if p.mode != typesv1.ModelMode_MODEL_MODE_LEARNING || s.level >= levelAbortedSeal && p.full() {
+		if p.mode != typesv1.ModelMode_MODEL_MODE_LEARNING || s.level >= feature.AbortedSeal && p.full() {
 			return false
 		}
 		s.learn(p.key, *w.transition)

@@ -182,6 +182,9 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		return b.stage.Restore(kind.Stage)
 	case *statev1.Record_Spec:
 		c := kind.Spec
+		if err := checkReadable(c.GetSpecification()); err != nil {
+			return err
+		}
 		b.spec = newSpecState(SpecKeyOf(c.GetSpec()))
 		b.spec.define(c.GetSpecification())
 		if err := b.spec.installFrontiers(c.GetFrontierTable()); err != nil {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -12,14 +13,14 @@ func talliedSpec(key SpecKey) tally.Spec { return tally.Spec{Namespace: key.Name
 
 // beginTallies makes room for the counts of a specification; see tally.Counts.Begin.
 func (s *Shard) beginTallies(key SpecKey, first uint64) {
-	if s.level >= levelCounts {
+	if s.level >= feature.Counts {
 		s.tallies.Begin(talliedSpec(key), first)
 	}
 }
 
 // tally counts a step that the model knows or has just learned.
 func (s *Shard) tally(key SpecKey, t model.Transition) {
-	if s.level >= levelCounts {
+	if s.level >= feature.Counts {
 		s.tallies.Add(talliedSpec(key), key.Version, t, s.now)
 	}
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -109,7 +110,7 @@ func (s *Shard) settleInstance(p *specState, live *instance, w *awaitingStep, j 
 		live.history.set(w.ref.Seq, st)
 	}
 	// While the model learns, a step that waited for a seal is followed as if it had come now.
-	if live.trail == nil && (deviates || s.level >= levelAbortedSeal && s.learnsForbidden(p, *w.transition)) {
+	if live.trail == nil && (deviates || s.level >= feature.AbortedSeal && s.learnsForbidden(p, *w.transition)) {
 		s.followRun(p, w.ref.Key, live, true)
 	}
 }

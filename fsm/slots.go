@@ -8,9 +8,6 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-// LevelSplit is the first feature level at which shards split.
-const LevelSplit = 8
-
 // Slots is the slots from First up to End, without End. A shard owns one such range. A split gives the upper part of it
 // to a new shard, so the first slot of a shard never changes.
 type Slots struct{ First, End uint32 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -36,15 +37,15 @@ func (s *Shard) forgotten(w *requests.Window, id string) bool {
 
 // remember adds a request to the window of its identifier.
 func (s *Shard) remember(w *requests.Window, e requests.Request) {
-	w.Add(e, s.now, s.retention.requestWindow(), s.level >= levelFastClocks)
+	w.Add(e, s.now, s.retention.requestWindow(), s.level >= feature.FastClocks)
 }
 
-// bodyOf returns the hashes of the body of a request, without and with the time of its event. From levelCauses on,
+// bodyOf returns the hashes of the body of a request, without and with the time of its event. From feature.Causes on,
 // a repetition may have another event time: another replica of a program may repeat a report with the time of its
 // own clock.
 func (s *Shard) bodyOf(eventTime int64, hash func(time string) uint64) requests.Body {
 	b := requests.Body{Timed: hash(strconv.FormatInt(eventTime, 10))}
-	if b.Hash = b.Timed; eventTime != 0 && s.level >= levelCauses {
+	if b.Hash = b.Timed; eventTime != 0 && s.level >= feature.Causes {
 		b.Hash = hash("0")
 	}
 	return b

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -187,16 +188,16 @@ func TestRequestsOfTheLevelBefore(t *testing.T) {
 		}
 		return res[0]
 	}
-	at(levelCauses-1, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "i", EventTime: 5}))
-	first := at(levelCauses-1, pay).Value.(*StepResult)
-	if res, found := at(levelCauses-1, same).Value.(*StepResult); !found || !res.Duplicate || res.Ref != first.Ref {
+	at(feature.Causes-1, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "i", EventTime: 5}))
+	first := at(feature.Causes-1, pay).Value.(*StepResult)
+	if res, found := at(feature.Causes-1, same).Value.(*StepResult); !found || !res.Duplicate || res.Ref != first.Ref {
 		t.Errorf("before the level, the place of a step that has passed got %+v", res)
 	}
-	if res := at(levelCauses, same); ReasonOf(asErr(res)) != typesv1.Reason_REASON_SEQUENCE_MISMATCH {
+	if res := at(feature.Causes, same); ReasonOf(asErr(res)) != typesv1.Reason_REASON_SEQUENCE_MISMATCH {
 		t.Errorf("from the level on it got %s", describe(res))
 	}
 	for _, again := range []*statev1.Command{pay, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "i", EventTime: 5})} {
-		if res, found := at(levelCauses, again).Value.(*StepResult); !found || !res.Duplicate {
+		if res, found := at(feature.Causes, again).Value.(*StepResult); !found || !res.Duplicate {
 			t.Errorf("a request that was stored before the level got %+v", res)
 		}
 	}
@@ -223,7 +224,7 @@ func TestForgottenPlaces(t *testing.T) {
 // A client whose clock is a minute ahead fills the window. The requests of others are applied all the same, and its own
 // are still not applied twice, also after a snapshot. Entries of the level before keep their rule.
 func TestWindowAndAFastClock(t *testing.T) {
-	for _, level := range []uint32{levelFastClocks - 1, levelFastClocks} {
+	for _, level := range []uint32{feature.FastClocks - 1, feature.FastClocks} {
 		l, s := newOldOrders(t, learning)
 		send := func(id string) string {
 			l.index++
@@ -246,7 +247,7 @@ func TestWindowAndAFastClock(t *testing.T) {
 			}
 		}
 		first := requestID(l.now.Add(time.Minute-(MaxRemembered+99)*time.Millisecond), 0)
-		want := map[bool]string{true: "applied", false: outcomeUnknown}[level == levelFastClocks]
+		want := map[bool]string{true: "applied", false: outcomeUnknown}[level == feature.FastClocks]
 		if got := send(requestID(l.now, 1)); got != want {
 			t.Errorf("level %d: a correct request: %s, want %s", level, got, want)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm/chunks"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -93,9 +94,6 @@ func (l *Log) RewriteReasons(namespace string, rewrite func(string) string) {
 	}
 }
 
-// levelUpgrades is the first feature level whose beginning is recorded.
-const levelUpgrades = 8
-
 // Done is the effect of a command, as far as its record needs it.
 type Done struct {
 	Version        uint64
@@ -163,7 +161,7 @@ func (c *Change) describe(cmd *statev1.Command, done Done) bool {
 		return about("shards changed", "", "", "shards=%d", kind.SetShards.GetShards())
 	case *statev1.Command_RaiseFeatureLevel:
 		level := kind.RaiseFeatureLevel.GetLevel()
-		return level >= levelUpgrades && about("upgrade finished", "", "", "feature_level=%d", level)
+		return level >= feature.Upgrades && about("upgrade finished", "", "", "feature_level=%d", level)
 	case *statev1.Command_BeginRestore:
 		return about("restore begun", "", "", "of the backup %x", kind.BeginRestore.GetBackup())
 	case *statev1.Command_EndRestore:

@@ -3,10 +3,12 @@
 package unknown
 
 import (
+	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -55,7 +57,23 @@ func addShape(all map[protoreflect.FullName]shape, d protoreflect.MessageDescrip
 	all[d.FullName()] = s
 }
 
-// In looks for fields and values of enumerations that this build does not know, at any
+// inRules looks into the programs of rules. Their operators are text, so the schema does not list them.
+func inRules(m protoreflect.ProtoMessage) string {
+	switch m := m.(type) {
+	case *typesv1.Rule:
+		return rules.Unreadable(m)
+	case *statev1.RestoredRecords: // it has no shape, since a visit of every instance would slow a restore down
+		for _, r := range m.GetRecords() {
+			s := cmp.Or(r.GetSpec().GetSpecification(), r.GetSpecVersion().GetSpecification())
+			if what := rules.Unreadable(s.GetRules()...); what != "" {
+				return what
+			}
+		}
+	}
+	return ""
+}
+
+// In looks for fields, values of enumerations and operators of rules that this build does not know, at any
 // depth. It returns a description of the first one, or "". The message must be an entry, a
 // payload, or part of one.
 //
@@ -65,6 +83,9 @@ func addShape(all map[protoreflect.FullName]shape, d protoreflect.MessageDescrip
 func In(m protoreflect.Message) string {
 	if len(m.GetUnknown()) > 0 {
 		return "fields of " + string(m.Descriptor().Name())
+	}
+	if what := inRules(m.Interface()); what != "" {
+		return what
 	}
 	s := shapes[m.Descriptor().FullName()]
 	for _, f := range s.enums {

@@ -2,11 +2,13 @@ package rules
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -31,7 +33,32 @@ var operandCounts = map[string]int{
 	"has": 1, "!": 1, "neg": 1, "in": 1, "+": 2, "-": 2, "==": 2, "!=": 2, "<": 2, "<=": 2, ">": 2, ">=": 2, "&&": 2, "||": 2,
 }
 
-// load prepares stored instructions. If no compiler can have made them, the result of the program is always unknown.
+// Unreadable returns what this build does not know in the programs of rules, or "" if it can run them. A build that knows
+// it would judge steps differently, so a replica must halt at such a rule.
+func Unreadable(list ...*typesv1.Rule) string {
+	for _, r := range list {
+		for _, c := range r.GetProgram() {
+			if feature.OfOperation(c.GetOp()) == 0 {
+				return fmt.Sprintf("a rule %.60q with an operator or name %.60q", r.GetName(), c.GetOp())
+			}
+		}
+		if len(r.GetProgram()) > 0 && len(load(r.GetProgram()).code) == 0 {
+			return fmt.Sprintf("a rule %.60q with a form of expression", r.GetName())
+		}
+	}
+	return ""
+}
+
+// Level returns the feature level that a compiled rule needs.
+func Level(r *typesv1.Rule) uint32 {
+	level := uint32(feature.Rules)
+	for _, c := range r.GetProgram() {
+		level = max(level, feature.OfOperation(c.GetOp()))
+	}
+	return level
+}
+
+// load prepares stored instructions. It returns an empty program if the compiler of this build cannot have made them.
 func load(code []*typesv1.Instruction) (p program) {
 	depth := 0
 	for _, c := range code {

@@ -1,0 +1,93 @@
+// Package feature has every feature level, and says what begins at each.
+//
+// Replicas of different releases must reach the same state from the same log. So whatever a release adds to a state machine, or
+// changes in one, begins at a new level, and a cluster takes that level only when all its nodes know it. The number of a released
+// level never changes, and nothing is added to it.
+package feature
+
+import (
+	"iter"
+	"maps"
+)
+
+// Newest is the highest level that this build knows.
+const Newest = 8
+
+// Released is the level of the newest release.
+const Released = 8
+
+// Levels 2 and 3 came with 9e873ce. 2ceab11 has level 1.
+const (
+	// Counts: shards count transitions, and follow the runs of instances while a model learns.
+	Counts = 2
+	// Introduce: the command IntroduceSpecification replaces ApplySpecification. It can restore an earlier version of a
+	// specification, a new version can adopt the model of the previous one, and a specification can be its own model.
+	Introduce = 2
+	// Causes: a step can name the requests that it follows from, and can leave out its state. Two rules about repeated requests
+	// also begin here. If a stored step already has the expected_seq of a request, the request counts as a repetition only if the
+	// shard knows its id or may have forgotten it. And a repetition may have another event time.
+	Causes = 3
+)
+
+// Level 4 came with b5c8301.
+const (
+	// FastClocks: the requests of a client whose clock is fast do not make an identifier refuse the new requests of other clients.
+	FastClocks = 4
+	// AbortedSeal: a model learns the steps that waited for an aborted seal as if they had come after it: up to its limit, and with
+	// a report about those that the specification forbids.
+	AbortedSeal = 4
+	// EventTimes: a deviation has the event times of its first and last step.
+	EventTimes = 4
+	// Behind: a step can name the request that must have stored the step before it.
+	Behind = 4
+	// Callers: the catalog keeps tokens and records who changed what, and commands can name the only specifications that their
+	// caller may touch.
+	Callers = 4
+	// Notes: the catalog keeps notes for the tasks of its leader.
+	Notes = 4
+	// Answers: a person can answer for a transition that the model has without a review, because it learned or imported it.
+	Answers = 4
+	// Restore: the machines take the records of a backup.
+	Restore = 4
+)
+
+// Levels 5 to 8 came with 5a22e39.
+const (
+	// Lookup: a shard looks up the steps of a specification that is its own model, and knows which transitions are accepted. It
+	// also releases held steps causes first, keeps lost steps and timeouts with their instances, asks the specification which
+	// states are terminal, and makes room for new deviations.
+	Lookup = 5
+	// Erasure: the machines erase instances.
+	Erasure = 6
+	// RestoreOverDeleted: deleted specifications, such as that of a drill, do not stand in the way of a restore. The node that
+	// proposes the restore checks that they have no instances.
+	RestoreOverDeleted = 6
+	// BackupRole: all nodes know the role backup.
+	BackupRole = 6
+	// ClusterID: servers name their cluster to clients.
+	ClusterID = 6
+	// Rules: the data of steps, rules, timeouts by state, withdrawn timeouts, and observations.
+	Rules = 7
+	// Disk: a replica need not write full snapshots, since every node can open its checkpoints.
+	Disk = 8
+	// Split: shards split.
+	Split = 8
+	// Zones: the catalog has the zones of nodes, and the setting auto_split.
+	Zones = 8
+	// Upgrades: the audit log records that a level has begun.
+	Upgrades = 8
+)
+
+// operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
+// new name, since an earlier build would give the old name another result.
+var operations = map[string]uint32{
+	"const": Rules, "data": Rules, "meta": Rules, "time": Rules, "count": Rules, "sum": Rules, "last": Rules, "last_time": Rules,
+	"has": Rules, "!": Rules, "neg": Rules, "in": Rules, "+": Rules, "-": Rules,
+	"==": Rules, "!=": Rules, "<": Rules, "<=": Rules, ">": Rules, ">=": Rules, "&&": Rules, "||": Rules,
+}
+
+// Operations returns the operands and operators of compiled rules, each with the level at which it begins.
+func Operations() iter.Seq2[string, uint32] { return maps.All(operations) }
+
+// OfOperation returns the level at which an operand or operator of compiled rules begins, and 0 if this build does not know it.
+func OfOperation(op string) uint32 { return operations[op] }
