@@ -41,10 +41,9 @@ func (r *replica) divide(state *diskstate.Machine) error {
 		if err := r.seed(state, s); err != nil {
 			return fmt.Errorf("seed shard %d: %w", s.GetChild(), err)
 		}
-		if err := machine.Divide(r.id); err != nil {
+		if err := state.Divide(r.id); err != nil {
 			return fmt.Errorf("divide the shard: %w", err)
 		}
-		state.Sweep()
 		if r.id == s.GetParent() {
 			failpoint.Hit("cluster/split-divided")
 			if err := r.node.cfg.AtSplit(r.ctx, "divided"); err != nil {

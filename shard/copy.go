@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/broken"
+	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/wording"
 )
 
@@ -32,11 +34,30 @@ var errCopyAgain = errors.New("shard: the follower was not ready for a copy")
 // read: neither memory nor the disk ever holds it, and the state is read once.
 type copies struct {
 	raft.SnapshotStore
-	cfg     Config
-	adapter *fsmAdapter
-	holds   *holds
+	cfg      Config
+	adapter  *fsmAdapter
+	holds    *holds
+	laggards *laggards
+	// lostEntries is set if the state had entries at the start that the log has lost through damage. The log may have others in
+	// their place, so it cannot tell where the state stands.
+	lostEntries bool
 	// started is set when Raft has read the snapshot that it starts from. Later it opens markers only to send them.
 	started atomic.Bool
+}
+
+func newCopies(cfg Config, r *fsmAdapter, behind *laggards) (*copies, error) {
+	last, err := cfg.Stores.Logs.LastIndex()
+	if err != nil {
+		return nil, err
+	}
+	list, err := cfg.Stores.Snapshots.List()
+	if len(list) > 0 {
+		last = max(last, list[0].Index)
+	}
+	return &copies{
+		SnapshotStore: cfg.Stores.Snapshots, cfg: cfg, adapter: r, holds: &holds{adapter: r, by: map[raft.ServerID]hold{}},
+		laggards: behind, lostEntries: r.applied > last,
+	}, err
 }
 
 // storedSnapshot is an open snapshot of the store.
@@ -57,7 +78,7 @@ func (c *copies) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err := rc.Close(); err != nil {
 		return nil, nil, err
 	}
-	view, at, err := c.adapter.pinHanded()
+	view, at, err := c.pin()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -75,18 +96,41 @@ func (c *copies) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, &stateCopy{view: view}, nil
 }
 
-// pinHanded pins the state together with its place in Raft's log.
-func (r *fsmAdapter) pinHanded() (fsm.Snapshot, position, error) {
+// pin pins the state together with its place in Raft's log.
+//
+// After a start, the state has entries that Raft has not handed over yet. Raft does that only after a commit, which may need
+// the very follower that waits for this copy. So the place is then read from the log.
+func (c *copies) pin() (fsm.Snapshot, position, error) {
+	view, at, applied, err := c.adapter.pinHanded()
+	if err != nil || at.index >= applied {
+		return view, at, err
+	}
+	if c.lostEntries || broken.Enabled && broken.Is(broken.CopyAwaitsCommit) {
+		view.Release()
+		return nil, at, errCopyAgain
+	}
+	for at.index < applied {
+		at.index++
+		var entry raft.Log
+		if err := c.cfg.Stores.Logs.GetLog(at.index, &entry); err != nil {
+			view.Release()
+			return nil, at, fmt.Errorf("read entry %d: %w", at.index, err)
+		}
+		if entry.Type == raft.LogConfiguration {
+			at.members, at.membersIndex = raft.DecodeConfiguration(entry.Data), at.index
+		}
+	}
+	return view, at, nil
+}
+
+// pinHanded pins the state. It also returns how far Raft has handed its log over, and the last entry that the state has.
+func (r *fsmAdapter) pinHanded() (view fsm.Snapshot, at position, applied uint64, err error) {
 	r.handing.Lock()
 	defer r.handing.Unlock()
-	if err := r.haltCause(); err != nil {
-		return nil, position{}, err
+	if err = r.haltCause(); err == nil {
+		view, err = r.pin()
 	}
-	if r.at.index < r.applied { // after a start: the state has entries that Raft has not handed over yet
-		return nil, position{}, errCopyAgain
-	}
-	view, err := r.pin()
-	return view, r.at, err
+	return view, r.at, r.applied, err
 }
 
 // Create implements raft.SnapshotStore. It shows how much of a leader's snapshot has arrived.
@@ -95,26 +139,39 @@ func (c *copies) Create(v raft.SnapshotVersion, index, term uint64, members raft
 	if err != nil || index <= c.adapter.seenIndex() {
 		return sink, err
 	}
-	return arrivingSink{sink, c.adapter.activities.begin("receives a copy", 0, false)}, nil
+	return &arrivingSink{SnapshotSink: sink, copies: c, arriving: c.adapter.activities.begin("receives a copy", 0, false)}, nil
 }
 
+// arrivingSink stores the snapshot of a leader.
 type arrivingSink struct {
 	raft.SnapshotSink
+	copies   *copies
 	arriving *activity
+	// start is the beginning of the snapshot, with its header.
+	start []byte
 }
 
-func (s arrivingSink) Write(p []byte) (int, error) {
+func (s *arrivingSink) Write(p []byte) (int, error) {
 	s.arriving.add(len(p))
+	s.start = append(s.start, p[:min(len(p), diskstate.HeaderBytes-len(s.start))]...)
 	return s.SnapshotSink.Write(p)
 }
 
-func (s arrivingSink) Close() error {
-	err := s.SnapshotSink.Close()
+// Close records the snapshot. From then on the replica's own log is lost, also after a crash.
+func (s *arrivingSink) Close() error {
+	var err error
+	if !broken.Enabled || !broken.Is(broken.CopyOverSplit) {
+		err = s.copies.adapter.applyStoredSplits(s.copies.cfg.Stores.Logs, diskstate.SplitsOf(s.start))
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("apply a split before the copy: %w", err), s.Cancel())
+	}
+	err = s.SnapshotSink.Close()
 	s.arriving.end(err)
 	return err
 }
 
-func (s arrivingSink) Cancel() error {
+func (s *arrivingSink) Cancel() error {
 	s.arriving.end(io.ErrUnexpectedEOF)
 	return s.SnapshotSink.Cancel()
 }
@@ -165,21 +222,18 @@ type copyTransport struct {
 // InstallSnapshot sends a snapshot if the follower answers and has room for it. Otherwise it waits for that and fails,
 // so that no view stays pinned meanwhile, and the follower gets a fresh one.
 func (t copyTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	size, estimated := req.Size, req.Size == UnknownSize
-	if estimated {
-		size = int64(copyBytes(uint64(t.cfg.Stores.State.Bytes())))
-	}
+	estimated := req.Size == UnknownSize
+	size, need := t.measure(req)
 	t.holds.begin(id, req.LastLogIndex)
-	// The follower stores the snapshot, and then makes its state of it.
-	need := uint64(size + t.cfg.Stores.State.Bytes())
 	if free, ok := t.room(id, need); !ok || free < need {
 		t.holds.end(id, false)
 		if c, ok := data.(*stateCopy); ok {
 			_ = c.Close() // it never fails
 		}
-		t.awaitFollower(id, req.Term, need)
+		t.awaitFollower(id, req)
 		return errCopyAgain
 	}
+	t.laggards.blocked(id, req.Term, "")
 	sending := t.adapter.activities.begin("sends a copy", size, estimated, "to", string(id))
 	counted := sending.reader(t.adapter.ctx, data)
 	err := t.Transport.InstallSnapshot(id, addr, req, resp, readerFunc(func(p []byte) (int, error) {
@@ -197,6 +251,19 @@ func (t copyTransport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress
 	return err
 }
 
+// measure returns the size of the snapshot in a request, and the disk space that the follower needs: it stores the snapshot, and
+// then makes its state of it.
+func (c *copies) measure(req *raft.InstallSnapshotRequest) (size int64, need uint64) {
+	state := c.cfg.Stores.State.Bytes()
+	if s, ok := c.cfg.Stores.State.(splitState); ok {
+		state = s.OwnBytes()
+	}
+	if size = req.Size; size == UnknownSize {
+		size = int64(copyBytes(uint64(state)))
+	}
+	return size, uint64(size + state)
+}
+
 // room returns the free bytes on the disk of a follower, and whether it answers.
 func (c *copies) room(id raft.ServerID, need uint64) (free uint64, ok bool) {
 	if c.cfg.Room == nil {
@@ -210,20 +277,25 @@ func (c *copies) serves(id raft.ServerID, term uint64) bool {
 	return !c.adapter.stall.ended(term) && c.adapter.stall.member(id)
 }
 
-// awaitFollower waits until a follower answers and has need bytes free, or is no longer this leader's.
-func (c *copies) awaitFollower(id raft.ServerID, term, need uint64) {
+// awaitFollower waits until a follower answers and has room for a snapshot, or is no longer this leader's.
+func (c *copies) awaitFollower(id raft.ServerID, req *raft.InstallSnapshotRequest) {
 	ticker := time.NewTicker(c.cfg.Timing.Heartbeat / 3)
 	defer ticker.Stop()
-	for told := false; c.serves(id, term); {
+	for told := false; c.serves(id, req.Term); {
+		_, need := c.measure(req) // deletions make the state smaller meanwhile
 		free, ok := c.room(id, need)
-		if ok && free >= need {
+		switch {
+		case !ok:
+			c.laggards.blocked(id, req.Term, "it needs a copy, but does not respond")
+		case free >= need:
 			return
-		}
-		if ok && !told {
-			told = true
-			c.cfg.Logger.Warn("a follower needs a copy of the shard, but its disk has too little room: unless other copies to it are under way, make room there, or enlarge the disk",
-				"follower", string(id), "needs", wording.Bytes(need), "free", wording.Bytes(free))
-			defer c.adapter.activities.begin("waits until a follower has "+wording.Bytes(need)+" free for a copy", 0, false).end(nil)
+		default:
+			c.laggards.blocked(id, req.Term, fmt.Sprintf("it needs %s of disk space for a copy, and has %s for it: make room there, or enlarge the disk", wording.Bytes(need), wording.Bytes(free)))
+			if !told {
+				told = true
+				c.cfg.Logger.Warn("a follower needs a copy of the shard, but its disk has too little room: unless other copies to it are under way, make room there, or enlarge the disk",
+					"follower", string(id), "needs", wording.Bytes(need), "free", wording.Bytes(free))
+			}
 		}
 		select {
 		case <-ticker.C:

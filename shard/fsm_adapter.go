@@ -126,6 +126,11 @@ func (r *fsmAdapter) Apply(log *raft.Log) any {
 	r.handing.Lock()
 	defer r.handing.Unlock()
 	r.at.index = log.Index
+	return r.applyLocked(log)
+}
+
+// applyLocked applies a command, unless the machine has it already. The caller holds handing.
+func (r *fsmAdapter) applyLocked(log *raft.Log) response {
 	size, skipped := int64(len(log.Data)+entryLogOverhead), r.skips(log)
 	if err := r.haltCause(); err != nil {
 		return response{term: log.Term, err: err}
@@ -148,7 +153,7 @@ func (r *fsmAdapter) Apply(log *raft.Log) any {
 	if r.onApply != nil {
 		r.onApply(log.Index, log.Data, results)
 	}
-	r.views.applied(r.machine, r.applied, log.Index) // only this goroutine changes r.applied
+	r.views.applied(r.machine, r.applied, log.Index) // r.applied changes only while handing is held
 	r.advance(log.Index, size, len(results))
 	return response{term: log.Term, results: results}
 }

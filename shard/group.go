@@ -18,12 +18,13 @@ import (
 
 // Group is one Raft group on this node. All methods are safe for concurrent use.
 type Group struct {
-	cfg     Config
-	raft    *raft.Raft
-	adapter *fsmAdapter
-	queue   *queue
-	stall   *stall
-	ballots *ballots
+	cfg      Config
+	raft     *raft.Raft
+	adapter  *fsmAdapter
+	queue    *queue
+	stall    *stall
+	ballots  *ballots
+	laggards *laggards
 	// returning is nil unless this replica must catch up before it votes.
 	returning *returning
 
@@ -121,11 +122,12 @@ func Open(cfg Config) (*Group, error) {
 	r := newFSMAdapter(cfg)
 	stall := r.stall
 	votes := &ballots{wake: signal.NewWake()}
-	var trans raft.Transport = ballotTransport{quieten(newStallTransport(cfg, stall), stall, cfg.Timing), cfg.Transport.(raft.WithPreVote), votes}
+	behind := newLaggards(cfg.Timing)
+	var trans raft.Transport = ballotTransport{quieten(newStallTransport(cfg, stall, behind), stall, cfg.Timing), cfg.Transport.(raft.WithPreVote), votes}
 	if back != nil {
 		trans = returningTransport{trans, cfg.Transport.(raft.WithPreVote), back}
 	}
-	node, err := newRaft(cfg, r, trans)
+	node, err := newRaft(cfg, r, trans, behind)
 	if err != nil {
 		r.cancel()
 		if cause := r.haltCause(); cause != nil {
@@ -142,6 +144,7 @@ func Open(cfg Config) (*Group, error) {
 		queue:     newQueue(cfg.QueueCommands),
 		stall:     stall,
 		ballots:   votes,
+		laggards:  behind,
 		opened:    time.Now(),
 		inFlight:  make(chan struct{}, 1),
 		proposing: make(chan struct{}),
@@ -173,12 +176,15 @@ func Open(cfg Config) (*Group, error) {
 }
 
 // newRaft starts Raft, which first restores the newest snapshot.
-func newRaft(cfg Config, r *fsmAdapter, trans raft.Transport) (*raft.Raft, error) {
+func newRaft(cfg Config, r *fsmAdapter, trans raft.Transport, behind *laggards) (*raft.Raft, error) {
 	log, stable := stallLog{cfg.Stores.Logs, r.stall}, risingTerm{&voteStable{StableStore: cfg.Stores.Stable}}
 	if r.state == nil {
 		return raft.NewRaft(raftConfig(cfg), r, log, stable, cfg.Stores.Snapshots, trans)
 	}
-	c := &copies{SnapshotStore: cfg.Stores.Snapshots, cfg: cfg, adapter: r, holds: &holds{adapter: r, by: map[raft.ServerID]hold{}}}
+	c, err := newCopies(cfg, r, behind)
+	if err != nil {
+		return nil, err
+	}
 	defer c.started.Store(true)
 	return raft.NewRaft(raftConfig(cfg), r, heldLog{log, c.holds}, stable, c, copyTransport{trans, trans.(raft.WithPreVote), c})
 }

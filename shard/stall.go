@@ -146,9 +146,10 @@ type stallTransport struct {
 	async asyncLog
 }
 
-func newStallTransport(cfg Config, s *stall) stallTransport {
+// newStallTransport shows behind only the messages that leave, so that no follower is blamed for the disk of its leader.
+func newStallTransport(cfg Config, s *stall, behind *laggards) stallTransport {
 	async, _ := cfg.Stores.Logs.(asyncLog)
-	return stallTransport{cfg.Transport, cfg.Transport.(raft.WithPreVote), s, async}
+	return stallTransport{laggardTransport{cfg.Transport, behind}, cfg.Transport.(raft.WithPreVote), s, async}
 }
 
 // AppendEntries sends heartbeats and entries. While the disk hangs, it sends neither: the

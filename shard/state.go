@@ -33,6 +33,12 @@ type DiskState interface {
 	Failed() <-chan struct{}
 }
 
+// splitState is a DiskState that may still hold data which a split has given to another shard.
+type splitState interface {
+	// OwnBytes estimates the size on disk without that data.
+	OwnBytes() int64
+}
+
 // position is how far Raft has handed its log to the adapter.
 type position struct {
 	index uint64
@@ -53,7 +59,7 @@ func (r *fsmAdapter) awaitRoom() {
 
 // skips reports whether the machine had an entry before Raft handed it over.
 func (r *fsmAdapter) skips(log *raft.Log) bool {
-	if r.state == nil || log.Index > r.applied { // only this goroutine changes r.applied
+	if r.state == nil || log.Index > r.applied { // the caller holds handing
 		return false
 	}
 	if r.isAwaited(log.Data) {

@@ -155,7 +155,13 @@ func TestACopyWaitsForRoomAndSucceedsWhileWritesGoOn(t *testing.T) {
 		c.write(leader, 3)
 		c.cutLog(leader)
 		c.heal()
-		c.eventually("the wait for room", func() bool { return strings.Contains(leader.group.Status().Activity, "free for a copy") })
+		behind := func(why string, stuck bool) func() bool {
+			return func() bool {
+				list := leader.group.Status().Laggards
+				return len(list) == 1 && list[0].Node == away && strings.Contains(list[0].Why, why) && list[0].Stuck == stuck
+			}
+		}
+		c.eventually("the wait for room", behind("of disk space for a copy", true))
 		if begun.Load() != 0 {
 			t.Fatal("a copy was sent to a full disk")
 		}
@@ -164,6 +170,7 @@ func TestACopyWaitsForRoomAndSucceedsWhileWritesGoOn(t *testing.T) {
 		if got := leader.group.Status().Activity; !strings.HasPrefix(got, "sends a copy: 0 B of about ") {
 			t.Errorf("the activity is %q", got)
 		}
+		c.eventually("the follower to count as behind during its copy", behind("it gets a copy", false))
 		c.write(leader, minTrailingLogs+10)
 		c.snapshot(leader)
 		close(pass)
@@ -173,7 +180,7 @@ func TestACopyWaitsForRoomAndSucceedsWhileWritesGoOn(t *testing.T) {
 		}
 		c.eventually("the cut that was held back", func() bool {
 			first, _ := leader.stores.Logs.FirstIndex()
-			return first > c.orders[5] && leader.group.Status().Activity == ""
+			return first > c.orders[5] && leader.group.Status().Activity == "" && len(leader.group.Status().Laggards) == 0
 		})
 	})
 }

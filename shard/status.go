@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"slices"
 	"strings"
 	"time"
 )
@@ -49,6 +50,10 @@ type Status struct {
 	// Activity says for people how far the replica is with the copies that it sends, receives or loads. It is empty if
 	// there are none.
 	Activity string
+	// Laggards has the members that do not keep up, sorted by id. Only the replica that Raft has elected knows them.
+	Laggards []Laggard
+	// Abstains is set while the replica gives no vote, since it was deleted on this node and has not caught up again.
+	Abstains bool
 }
 
 // Status returns the state of the group on this node. It never blocks for long. It
@@ -73,6 +78,10 @@ func (g *Group) Status() Status {
 		Settled:     settled,
 		Queued:      g.queue.length(),
 		Activity:    g.adapter.activities.String(),
+	}
+	s.Abstains = g.returning != nil && !g.returning.votes()
+	if g.raftLeads() {
+		s.Laggards = g.laggards.list(s.Term, slices.Concat(voters, nonvoters))
 	}
 	switch {
 	case s.Halted != nil:

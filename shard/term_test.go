@@ -198,7 +198,7 @@ func TestACommitIndexCoversOnlyComparedEntries(t *testing.T) {
 		stall := newStall()
 		stall.node.Store(next.group.raft)
 		var resp raft.AppendEntriesResponse
-		if err := newStallTransport(Config{Transport: line, Stores: next.stores}, stall).AppendEntries(
+		if err := newStallTransport(Config{Transport: line, Stores: next.stores}, stall, newLaggards(Test())).AppendEntries(
 			raft.ServerID(old.id), raft.ServerAddress(old.id), &raft.AppendEntriesRequest{
 				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(next.id), Addr: []byte(next.id)},
 				Term:      next.group.raft.CurrentTerm(), PrevLogEntry: common, PrevLogTerm: entry.Term,

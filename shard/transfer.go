@@ -92,7 +92,7 @@ func (g *Group) HandOver(ctx context.Context) error {
 }
 
 // heirs returns the voters that could take over the leadership: each answers that it can
-// lead, and lacks at most heirLag entries. If the parameter to is not empty, heirs asks
+// lead, keeps up, and lacks at most heirLag entries. If the parameter to is not empty, heirs asks
 // only the voter with this id. The order of the heirs differs between groups, so that
 // several groups do not all choose one node. heirs returns at least one voter or an
 // error.
@@ -112,14 +112,15 @@ func (g *Group) heirs(ctx context.Context, to string) ([]string, error) {
 	defer cancel()
 	_, last := g.lastEntry()
 	var heirs []string
-	for voter, answer := range g.askVoters(ask, candidates, g.cfg.NodeID, g.raft.CurrentTerm()) {
-		if answer.LastIndex > 0 && answer.LastIndex+heirLag >= last {
+	term := g.raft.CurrentTerm()
+	for voter, answer := range g.askVoters(ask, candidates, g.cfg.NodeID, term) {
+		if answer.LastIndex > 0 && answer.LastIndex+heirLag >= last && len(g.laggards.list(term, []string{voter})) == 0 {
 			heirs = append(heirs, voter)
 		}
 	}
 	if len(heirs) == 0 {
 		return nil, g.newError(typesv1.Reason_REASON_PLACEMENT_CHANGED, true,
-			"leadership was not transferred: none of %v could take over, because a voter must answer and lack at most %d entries", candidates, heirLag)
+			"leadership was not transferred: none of %v could take over, because a voter must answer, keep up and lack at most %d entries", candidates, heirLag)
 	}
 	order := slices.Sorted(slices.Values(candidates))
 	slices.SortFunc(heirs, func(a, b string) int { return cmp.Compare(g.rank(order, a), g.rank(order, b)) })

@@ -21,6 +21,10 @@ const (
 	// AckBeforeCommit lets a leader count a follower for the majority before the follower
 	// has received the entry and written it to disk. So the leader alone is a majority.
 	AckBeforeCommit Break = "ack-before-commit"
+	// CopyAwaitsCommit lets a leader that has restarted send no copy before it has committed an entry.
+	CopyAwaitsCommit Break = "copy-awaits-commit"
+	// CopyOverSplit lets a copy replace a replica that has stored a split and not applied it.
+	CopyOverSplit Break = "copy-over-split"
 	// CutBeforeCheckpoint cuts the Raft log of a shard without waiting until its state is on disk.
 	CutBeforeCheckpoint Break = "cut-before-checkpoint"
 	// DedupeOff applies a request each time it arrives, instead of once.
@@ -41,5 +45,5 @@ const (
 
 // Breaks returns all breaks.
 func Breaks() []Break {
-	return []Break{AckBeforeCommit, CutBeforeCheckpoint, DedupeOff, MinIndexIgnored, OwnershipIgnored, ReadsUnconfirmed, TailLost, VerdictTwice}
+	return []Break{AckBeforeCommit, CopyAwaitsCommit, CopyOverSplit, CutBeforeCheckpoint, DedupeOff, MinIndexIgnored, OwnershipIgnored, ReadsUnconfirmed, TailLost, VerdictTwice}
 }

@@ -69,6 +69,8 @@ type Machine struct {
 	// the shard has another store.
 	filling, unswept, replaced signal.Wake
 	sweeping                   *sweeping
+	// kept estimates the bytes on disk that the last split has left to the shard.
+	kept atomic.Int64
 	// written wakes those who wait for room in the cache.
 	written signal.Broadcast
 	// owned is set when the directory names its owner. After Open, only writeLoop uses it.

@@ -25,8 +25,8 @@ const (
 	MarkerBytes = len(markerMagic) + 8
 )
 
-// headerBytes is more than the first record of a full snapshot takes.
-const headerBytes = 64 << 10
+// HeaderBytes is more than the first record of a full snapshot takes.
+const HeaderBytes = 64 << 10
 
 // Marker returns the snapshot that stands for a checkpoint at or after an index. Store it only when that checkpoint is
 // durable.
@@ -46,8 +46,8 @@ func (m *Machine) Marker() []byte {
 // Restore brings the state up to a snapshot, and never takes it back. It reads a full snapshot only if the state is
 // older. A state that is older than a marker has lost data: the error is ErrDamaged.
 func (m *Machine) Restore(r io.Reader) error {
-	in := bufio.NewReaderSize(r, headerBytes)
-	start, err := in.Peek(headerBytes)
+	in := bufio.NewReaderSize(r, HeaderBytes)
+	start, err := in.Peek(HeaderBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("read the snapshot: %w", err)
 	}
@@ -118,7 +118,11 @@ func (m *Machine) Converts(full io.Reader) bool {
 type header struct {
 	applied uint64
 	level   uint32
+	splits  []*statev1.Split
 }
+
+// SplitsOf returns the splits in which a shard has given slots away, from the first HeaderBytes of its full snapshot.
+func SplitsOf(start []byte) []*statev1.Split { return headerOf(bytes.NewReader(start)).splits }
 
 func (m *Machine) has(h header) bool { return h.applied > 0 && h.applied <= m.shard.Applied() }
 
@@ -126,7 +130,7 @@ func headerOf(full io.Reader) (h header) {
 	// The error is io.EOF from here, or one that the reader of the whole snapshot meets too.
 	_ = snapshot.Read(full, func(raw []byte) error {
 		return errors.Join(io.EOF, snapshot.Decode(raw, func(r *statev1.Record) error {
-			h = header{r.GetShardHeader().GetAppliedIndex(), r.GetShardHeader().GetFeatureLevel()}
+			h = header{r.GetShardHeader().GetAppliedIndex(), r.GetShardHeader().GetFeatureLevel(), r.GetShardHeader().GetSplits()}
 			return nil
 		}))
 	})

@@ -50,6 +50,29 @@ func (s *sweeping) end(took time.Duration) time.Duration {
 	return pause
 }
 
+// Divide completes the split of the last entry, which must have one, as the shard with this id, and begins to sweep out the other half.
+func (m *Machine) Divide(id uint32) error {
+	if _, err := m.shard.Checkpoint(); err != nil {
+		return err
+	}
+	size, split := m.OwnBytes(), m.shard.Dividing()
+	if err := m.shard.Divide(id); err != nil {
+		return err
+	}
+	m.kept.Store(size * int64(m.shard.Slots().Len()) / int64(split.GetEnd()-split.GetParentFirst()))
+	m.Sweep()
+	return nil
+}
+
+// OwnBytes estimates how much of Bytes belongs to the slots of the shard. A machine that is opened in the middle of a sweep
+// does not know, and returns Bytes.
+func (m *Machine) OwnBytes() int64 {
+	if kept := m.kept.Load(); kept > 0 && m.shard.Unswept() {
+		return min(kept, m.Bytes())
+	}
+	return m.Bytes()
+}
+
 // Sweep makes the machine delete the records of other slots in the background, if it has any. Call it after a split.
 func (m *Machine) Sweep() {
 	if m.shard.Unswept() {
