@@ -155,7 +155,7 @@ func tolerance(lead *peerv1.GroupStatus, groups map[groupKey]*peerv1.GroupStatus
 	}
 	up := 0
 	for _, id := range lead.GetVoters() {
-		if takesPart(groups[groupKey{id, lead.GetGroup()}]) {
+		if takesPart(groups[groupKey{id, lead.GetGroup()}]) && laggard(lead, id) == nil {
 			up++
 		}
 	}

@@ -4,8 +4,10 @@ import (
 	"context"
 
 	"github.com/spexio/spex/fsm"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/shard/store"
 )
 
 // GetShards returns the shards with their slots, and the splits that are still to come.
@@ -13,10 +15,17 @@ func (n *Node) GetShards(ctx context.Context, _ *spexv1.GetShardsRequest) (*spex
 	if err := n.catalog.refresh(ctx); err != nil {
 		return nil, err
 	}
-	return &spexv1.GetShardsResponse{Layout: layoutMessage(n.catalog.machine.Layout())}, nil
+	layout := layoutMessage(n.catalog.machine.Layout())
+	if leader, known := n.catalog.group.Leader(); known && len(layout.GetSplits()) > 0 && !layout.GetSplits()[0].GetBegun() {
+		ctx, cancel := context.WithTimeout(ctx, statusPatience)
+		defer cancel()
+		layout.Waiting = n.statusOf(ctx, leader, &peerv1.StatusRequest{Groups: []uint32{store.CatalogGroup}}).GetSplitWait()
+	}
+	return &spexv1.GetShardsResponse{Layout: layout}, nil
 }
 
-// SetShards sets how many shards the cluster should have. It does not wait for the splits.
+// SetShards sets how many shards the cluster should have. It does not wait for the splits. It refuses if a disk has no
+// room for them.
 func (n *Node) SetShards(ctx context.Context, req *spexv1.SetShardsRequest) (*spexv1.SetShardsResponse, error) {
 	// The catalog checks again. But a node of an earlier release would halt at the command.
 	if err := n.catalog.refresh(ctx); err != nil {
@@ -25,16 +34,25 @@ func (n *Node) SetShards(ctx context.Context, req *spexv1.SetShardsRequest) (*sp
 	if err := n.catalog.machine.CheckShards(req.GetShards()); err != nil {
 		return nil, err
 	}
-	if req.GetDryRun() {
-		layout := n.catalog.machine.Layout()
-		layout.Wanted = req.GetShards()
-		return &spexv1.SetShardsResponse{Layout: layoutMessage(layout)}, nil
-	}
-	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_SetShards{SetShards: &statev1.SetShards{Shards: req.GetShards()}}})
-	if err != nil {
+	layout := n.catalog.machine.Layout()
+	more := req.GetShards() > layout.Wanted // to ask for the same again, or for fewer, is never refused
+	layout.Wanted = req.GetShards()
+	state, _, seen := n.placer.gatherState(ctx)
+	if err := checkSplitsFit(layout, state, seen); err != nil && more {
 		return nil, err
 	}
-	return &spexv1.SetShardsResponse{Layout: layoutMessage(n.catalog.machine.Layout()), Changed: res.Changed}, nil
+	_, wait := nextSplit(layout, state, seen)
+	resp := &spexv1.SetShardsResponse{}
+	if !req.GetDryRun() {
+		res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_SetShards{SetShards: &statev1.SetShards{Shards: req.GetShards()}}})
+		if err != nil {
+			return nil, err
+		}
+		layout, resp.Changed = n.catalog.machine.Layout(), res.Changed
+	}
+	resp.Layout = layoutMessage(layout)
+	resp.Layout.Waiting = wait.Why
+	return resp, nil
 }
 
 func layoutMessage(l fsm.Layout) *spexv1.ShardLayout {

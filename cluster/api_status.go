@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
+	"fmt"
 	"runtime"
 	"slices"
 	"sync"
@@ -46,10 +48,6 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 	for _, m := range n.cfg.Members() {
 		gossip[m.ID] = m.Status.String()
 	}
-	names := map[string]string{}
-	for _, node := range nodes {
-		names[node.GetId()] = node.GetName()
-	}
 	byNode := map[string]*spexv1.NodeStatus{}
 	for i, node := range nodes {
 		st := &spexv1.NodeStatus{
@@ -66,15 +64,17 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 				st.Gossip = "alive"
 			}
 		}
+		resp.SplitWait = cmp.Or(resp.SplitWait, answers[i].GetSplitWait())
 		byNode[node.GetId()] = st
 		resp.Nodes = append(resp.Nodes, st)
 	}
-	groups := groupsByID(nodes, answers)
-	var catalogReplicas []string
-	for _, node := range nodes {
-		catalogReplicas = append(catalogReplicas, node.GetId())
+	reports := reportsOf(nodes, answers)
+	if s := n.catalog.machine.Splitting(); s != nil {
+		if why := reports.about(s.GetChild(), n.catalog.machine).whyNoLeader(); why != "" {
+			resp.SplitWait = fmt.Sprintf("the split of shard %d is under way, and the new shard %d has no leader yet: %s", s.GetParent(), s.GetChild(), why)
+		}
 	}
-	resp.Catalog = shardStatus(store.CatalogGroup, catalogReplicas, groups, names)
+	resp.Catalog = shardStatus(reports.about(store.CatalogGroup, n.catalog.machine))
 	resp.Catalog.Formed = cluster.ID != ""
 	for _, v := range n.catalog.group.Status().Voters {
 		if st := byNode[v]; st != nil {
@@ -82,7 +82,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 		}
 	}
 	for _, p := range n.catalog.machine.Placements() {
-		st := shardStatus(p.GetShard(), p.GetReplicas(), groups, names)
+		st := shardStatus(groupReports{reports, p.GetShard(), p.GetReplicas()})
 		st.Formed = p.GetFormed()
 		resp.Shards = append(resp.Shards, st)
 		for _, id := range p.GetReplicas() {
@@ -126,6 +126,10 @@ func (n *Node) askAll(ctx context.Context, nodes []*statev1.Node, hash bool) []*
 	return answers
 }
 
+// anyGroup is the id of no group. In the result of groupsByID it states that a node answered, which tells a node without a
+// replica from one that did not.
+const anyGroup = ^uint32(0)
+
 func groupsByID(nodes []*statev1.Node, answers []*peerv1.StatusResponse) map[groupKey]*peerv1.GroupStatus {
 	groups := map[groupKey]*peerv1.GroupStatus{}
 	for i, node := range nodes {
@@ -133,18 +137,16 @@ func groupsByID(nodes []*statev1.Node, answers []*peerv1.StatusResponse) map[gro
 			groups[groupKey{node.GetId(), g.GetGroup()}] = g
 		}
 		if answers[i] != nil {
-			// No group has this id. The entry states that the node answered, so that
-			// shardStatus can distinguish a node without a group from a node that did not
-			// answer.
-			groups[groupKey{node.GetId(), ^uint32(0)}] = nil
+			groups[groupKey{node.GetId(), anyGroup}] = nil
 		}
 	}
 	return groups
 }
 
 // shardStatus merges the reports of the replicas of a group.
-func shardStatus(id uint32, replicas []string, groups map[groupKey]*peerv1.GroupStatus, names map[string]string) *spexv1.ShardStatus {
-	st := &spexv1.ShardStatus{Id: id}
+func shardStatus(reports groupReports) *spexv1.ShardStatus {
+	id, replicas, groups, names := reports.id, reports.placed, reports.said, reports.names
+	st := &spexv1.ShardStatus{Id: id, NoLeader: reports.whyNoLeader()}
 	leader, lead := newestLeader(id, replicas, groups)
 	st.Leader = leader
 	for _, node := range replicas {
@@ -158,11 +160,11 @@ func shardStatus(id uint32, replicas []string, groups map[groupKey]*peerv1.Group
 		r := &spexv1.ReplicaStatus{
 			NodeId: node, NodeName: names[node], State: g.GetState(), AppliedIndex: g.GetAppliedIndex(), CommitIndex: g.GetCommitIndex(),
 			StateHash: hex.EncodeToString(g.GetStateHash()), StateHashIndex: g.GetStateHashIndex(), Error: g.GetError(), Activity: g.GetActivity(),
-			Voter: slices.Contains(lead.GetVoters(), node),
+			Voter: slices.Contains(lead.GetVoters(), node), Behind: whyBehind(lead, g, node),
 		}
 		if g == nil {
 			r.State = "unreachable"
-			if _, answered := groups[groupKey{node, ^uint32(0)}]; answered {
+			if reports.responded(node) {
 				r.State = "missing"
 			}
 		}

@@ -42,6 +42,9 @@ func (n *Node) Retire(ctx context.Context) error {
 
 // handOverGroup moves the leadership of one group.
 func handOverGroup(ctx context.Context, g group) error {
+	if _, known := g.Leader(); !known {
+		return nil // a group without a majority would keep the node from stopping in time
+	}
 	if err := g.HandOver(ctx); err != nil {
 		return err
 	}

@@ -35,6 +35,9 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 		if alarm := n.stuckSplit(); alarm != "" && (leading || n.catalog.group.Status().Leader == "") {
 			resp.Alarms = append(resp.Alarms, alarm)
 		}
+		if leading {
+			resp.SplitWait = n.placer.lastRound().splitWait.Why
+		}
 		if leading && n.catalog.machine.CheckLoaded() != nil {
 			resp.Alarms = append(resp.Alarms, "the cluster refuses programs, since a restore has not finished: run `spex restore BACKUP` again, or `spex restore --cancel`")
 		}
@@ -56,7 +59,8 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	for _, r := range replicas {
 		st := groupStatus(r.group, r.machine.Stats())
 		if r.state != nil {
-			st.StateBytes = uint64(r.state.Bytes())
+			own, all := r.state.OwnBytes(), r.state.Bytes()
+			st.StateBytes, st.UnsweptBytes = uint64(all), uint64(max(all-own, 0))
 		}
 		resp.Groups = append(resp.Groups, st)
 	}
@@ -125,7 +129,10 @@ func groupStatus(g group, stats fsm.Stats) *peerv1.GroupStatus {
 	st := &peerv1.GroupStatus{
 		Group: s.Group, State: s.State, Term: s.Term, Leader: s.Leader, AppliedIndex: s.Applied, CommitIndex: s.Commit, LastIndex: s.Last,
 		Instances: uint64(stats.Instances), Awaiting: uint64(stats.Awaiting),
-		Voters: s.Voters, Nonvoters: s.Nonvoters, Leading: s.Leading, Settled: s.Settled, Activity: s.Activity,
+		Voters: s.Voters, Nonvoters: s.Nonvoters, Leading: s.Leading, Settled: s.Settled, Activity: s.Activity, Abstains: s.Abstains,
+	}
+	for _, l := range s.Laggards {
+		st.Laggards = append(st.Laggards, &peerv1.Laggard{Node: l.Node, Why: l.Why, Stuck: l.Stuck})
 	}
 	if s.Halted != nil {
 		st.Error = describeFailure(s.Halted)

@@ -53,9 +53,14 @@ func (p *placer) round(ctx context.Context, term uint64, changes *sync.WaitGroup
 	state, _, seen := p.gatherState(look)
 	cancel()
 	seen.calm = p.grow(ctx, state)
+	due, wait := nextSplit(p.node.catalog.machine.Layout(), state, seen)
+	seen.splitWait = wait
+	if before := p.lastRound().splitWait; wait.Node != "" && (wait.Node != before.Node || wait.Group != before.Group) {
+		p.node.log.Info("a split waits", "why", wait.Why)
+	}
 	p.remember(seen)
 	next, waiting := plan.Next(state)
-	if !mayRepair(state, next) && p.splitNext(ctx, state) {
+	if due != nil && !mayRepair(state, next) && p.split(ctx, due) {
 		return true
 	}
 	for _, w := range waiting {

@@ -90,7 +90,7 @@ func (p *placer) growth(state plan.State, before calm) (shards uint32, wait stri
 
 // grow asks for more shards if the cluster should do so by itself. It returns the calm for the next round.
 func (p *placer) grow(ctx context.Context, state plan.State) calm {
-	shards, _, after := p.growth(state, p.lastCalm())
+	shards, _, after := p.growth(state, p.lastRound().calm)
 	if shards == 0 {
 		return after
 	}
@@ -102,10 +102,4 @@ func (p *placer) grow(ctx context.Context, state plan.State) calm {
 		p.node.log.Info("the cluster has too few shards for its nodes, and splits them by itself", "shards", shards)
 	}
 	return after
-}
-
-func (p *placer) lastCalm() calm {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.memory.calm
 }

@@ -27,7 +27,7 @@ const (
 
 // needsBytes returns how much disk space a new replica of a shard needs.
 func needsBytes(leader *peerv1.GroupStatus) uint64 {
-	return replicaBytes + max(leader.GetInstances()*instanceBytes, shard.RoomForCopy(leader.GetStateBytes()))
+	return replicaBytes + max(leader.GetInstances()*instanceBytes, shard.RoomForCopy(leader.GetStateBytes()-leader.GetUnsweptBytes()))
 }
 
 // measureRoom sets how many more replicas the disk of each node can take. The largest shard counts,
@@ -53,6 +53,7 @@ func (v *clusterView) measureRoom(nodes []plan.Node, groups []plan.Group, answer
 		if answer.GetCapacityBytes() == 0 {
 			continue // the node does not watch its disk, or did not answer
 		}
+		v.after.room[n.ID] = answer.GetRoomBytes()
 		free := int(answer.GetRoomBytes()/most) - int(coming[n.ID])
 		logs := int(answer.GetCapacityBytes()/logBytes) - int(held[n.ID])
 		n.MaxNew = max(min(free, logs), 0)

@@ -38,7 +38,7 @@ func TestRoomForReplicas(t *testing.T) {
 		{"silent", nil, nil, nil, false, 0},
 	}
 	for _, tt := range tests {
-		v := &clusterView{facts: tt.facts}
+		v := &clusterView{after: newMemory(), facts: tt.facts}
 		nodes := []plan.Node{{ID: "n2"}}
 		v.measureRoom(nodes, tt.groups, []*peerv1.StatusResponse{tt.answer})
 		if n := nodes[0]; n.Crowded != tt.crowded || n.MaxNew != tt.most {

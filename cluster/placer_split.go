@@ -2,40 +2,111 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/wording"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // splitLag is by how many entries a replica may be behind when a split of its shard begins.
 const splitLag = 256
 
-// splitNext begins the next split if the cluster should have more shards, and reports whether it did. The
-// leader of the parent does the work. Moves wait meanwhile, since they would copy shards that are about to shrink, but not
-// for a split that takes long.
-func (p *placer) splitNext(ctx context.Context, state plan.State) (begun bool) {
-	catalog := p.node.catalog
-	layout := catalog.machine.Layout()
-	if layout.Splitting != nil {
-		return false
-	}
-	// No other split takes the turn of one that must wait. So a catalog that was recovered, and has forgotten a split, gives the id of
-	// the child to the same slots again.
+// nextSplit returns the split that may begin now, or else what it waits for. It returns neither if no split is due.
+//
+// No other split takes the turn of one that must wait. So a catalog that was recovered, and has forgotten a split, gives the id of
+// the child to the same slots again.
+func nextSplit(layout fsm.Layout, state plan.State, seen memory) (*statev1.Split, plan.Waiting) {
 	next := fsm.NextSplits(layout.Slots, layout.Wanted)
-	if len(next) == 0 || !maySplit(state, groupOf(state, next[0].GetParent())) {
-		return false
+	if layout.Splitting != nil || len(next) == 0 {
+		return nil, plan.Waiting{}
 	}
-	s := next[0]
+	g := groupOf(state, next[0].GetParent())
+	node, why := splitObstacle(state, g, seen)
+	if why == "" {
+		return next[0], plan.Waiting{}
+	}
+	if node != "" {
+		why = labelIn(state, node) + " " + why
+	}
+	return nil, plan.Waiting{Group: g.ID, Node: node, Why: fmt.Sprintf("the split of shard %d waits: %s", g.ID, why)}
+}
+
+// splitObstacle returns what keeps a shard from splitting, or "". If a node does, why continues its name. A replica that misses
+// a split may pass it by a copy, which leaves the child with one replica fewer for a while.
+func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why string) {
+	if g.Leader == "" {
+		return "", "it has no leader"
+	}
+	lead := seen.facts[groupKey{g.Leader, g.ID}]
+	for _, r := range g.Replicas {
+		switch l := laggard(lead, r.Node); {
+		case !r.Reachable:
+			return r.Node, "is away: start it, or replace it if it is lost"
+		case l != nil:
+			return r.Node, "is behind: " + l.GetWhy()
+		case r.Applied+splitLag < g.Commit:
+			return r.Node, fmt.Sprintf("is %d entries behind", g.Commit-r.Applied)
+		}
+	}
+	if g.Busy {
+		return "", "its replicas are being moved"
+	}
+	for _, n := range state.Nodes {
+		if !slices.Contains(g.Placed, n.ID) {
+			continue
+		}
+		need := splitBytes(seen.facts[groupKey{n.ID, g.ID}].GetStateBytes())
+		for _, other := range state.Groups { // they may still write as much as they hold, before they have swept
+			if s := seen.facts[groupKey{n.ID, other.ID}]; s.GetUnsweptBytes() > 0 {
+				need += s.GetStateBytes()
+			}
+		}
+		if room, watched := seen.room[n.ID]; n.Short {
+			return n.ID, "has too little room on its disk"
+		} else if watched && room < need {
+			return n.ID, fmt.Sprintf("needs %s of disk space for it, and has %s", wording.Bytes(need), wording.Bytes(room))
+		}
+	}
+	return "", ""
+}
+
+// splitBytes returns how much disk space the split of a state of this size may take for a while. The halves begin with the same
+// files, and each may rewrite them before the other has let go of them.
+func splitBytes(state uint64) uint64 { return 2*state + replicaBytes }
+
+// checkSplitsFit refuses a number of shards if a node lacks the disk space for a split on the way there.
+func checkSplitsFit(layout fsm.Layout, state plan.State, seen memory) error {
+	splits, _ := fsm.PlanSplits(layout.Slots, layout.Wanted)
+	for _, s := range splits {
+		for _, node := range groupOf(state, s.GetParent()).Placed { // none for a shard that an earlier split makes, which is smaller
+			replica := seen.facts[groupKey{node, s.GetParent()}]
+			need := splitBytes(replica.GetStateBytes() - replica.GetUnsweptBytes())
+			if room, watched := seen.room[node]; watched && room < need {
+				return fsm.Errorf(typesv1.Reason_REASON_DISK_SPACE,
+					"to split shard %d, %s needs %s of disk space for a while, and has %s before it refuses writes: enlarge the disk, or delete instances. Nothing is changed",
+					s.GetParent(), labelIn(state, node), wording.Bytes(need), wording.Bytes(room))
+			}
+		}
+	}
+	return nil
+}
+
+// split begins a split, and reports whether it did. The leader of the parent does the work. Moves wait meanwhile, since they
+// would copy shards that are about to shrink, but not for a split that takes long.
+func (p *placer) split(ctx context.Context, s *statev1.Split) (begun bool) {
+	catalog := p.node.catalog
 	ctx, cancel := context.WithTimeout(ctx, p.node.cfg.RouteBudget)
 	defer cancel()
 	if err := p.proposeToCatalog(ctx, &statev1.Command{Kind: &statev1.Command_BeginSplit{BeginSplit: s}}); err != nil {
 		p.node.log.Info("could not begin to split a shard yet; the node tries again", "shard", s.GetParent(), "error", err)
 		return false
 	}
-	p.node.log.Info("the cluster begins to split a shard", "shard", s.GetParent(), "new_shard", s.GetChild(), "wanted_shards", layout.Wanted)
+	p.node.log.Info("the cluster begins to split a shard", "shard", s.GetParent(), "new_shard", s.GetChild(), "wanted_shards", catalog.machine.Layout().Wanted)
 	failpoint.Hit("cluster/split-begun")
 	_ = catalog.await(ctx, func() (bool, error) { return catalog.machine.Splitting() == nil, nil }) // later rounds see how far it is
 	return true
@@ -44,12 +115,4 @@ func (p *placer) splitNext(ctx context.Context, state plan.State) (begun bool) {
 // mayRepair reports whether changes may make up for a lost node. They come before splits.
 func mayRepair(state plan.State, next []plan.Change) bool {
 	return len(next) > 0 && slices.ContainsFunc(state.Nodes, func(n plan.Node) bool { return !n.Alive })
-}
-
-// maySplit reports whether a shard can split now. Its nodes need disk space while both halves rewrite the files that they share.
-// A replica that is far behind may pass the split by a copy, which leaves the child with one replica fewer for a while.
-func maySplit(state plan.State, g plan.Group) bool {
-	short := slices.ContainsFunc(state.Nodes, func(n plan.Node) bool { return n.Short && slices.Contains(g.Placed, n.ID) })
-	behind := slices.ContainsFunc(g.Replicas, func(r plan.Replica) bool { return r.Reachable && r.Applied+splitLag < g.Commit })
-	return g.Leader != "" && !g.Busy && !short && !behind
 }

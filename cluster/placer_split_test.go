@@ -1,28 +1,45 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/spexio/spex/cluster/plan"
+	"github.com/spexio/spex/fsm"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
 func TestWhatASplitWaitsFor(t *testing.T) {
-	for name, tt := range map[string]struct {
-		change func(*plan.Node, *plan.Group)
-		may    bool
-	}{
-		"nothing":              {func(*plan.Node, *plan.Group) {}, true},
-		"a replica is away":    {func(_ *plan.Node, g *plan.Group) { g.Replicas[0] = plan.Replica{Node: "n1"} }, true},
-		"a replica catches up": {func(_ *plan.Node, g *plan.Group) { g.Replicas[0].Applied-- }, false},
-		"no leader":            {func(_ *plan.Node, g *plan.Group) { g.Leader = "" }, false},
-		"members change":       {func(_ *plan.Node, g *plan.Group) { g.Busy = true }, false},
-		"a disk is short":      {func(n *plan.Node, _ *plan.Group) { n.Short = true }, false},
+	const size = 100 << 20
+	type facts struct {
+		node                *plan.Node
+		group               *plan.Group
+		lead, own, neighbor *peerv1.GroupStatus
+	}
+	for want, change := range map[string]func(facts){
+		"":                           func(facts) {},
+		"one is away":                func(f facts) { f.group.Replicas[0] = plan.Replica{Node: "n1"} },
+		"one is 257 entries behind":  func(f facts) { f.group.Replicas[0].Applied-- },
+		"one is behind: it is stuck": func(f facts) { f.lead.Laggards = []*peerv1.Laggard{{Node: "n1", Why: "it is stuck"}} },
+		"it has no leader":           func(f facts) { f.group.Leader = "" },
+		"are being moved":            func(f facts) { f.group.Busy = true },
+		"one has too little room":    func(f facts) { f.node.Short = true },
+		"one needs":                  func(f facts) { f.own.StateBytes++ },
+		"of disk space for it":       func(f facts) { f.neighbor.UnsweptBytes = 1 },
 	} {
-		n := plan.Node{ID: "n1"}
-		g := plan.Group{Leader: "n2", Commit: 1000, Placed: []string{"n1", "n2"}, Replicas: []plan.Replica{{Node: "n1", Reachable: true, Applied: 1000 - splitLag}}}
-		tt.change(&n, &g)
-		if got := maySplit(plan.State{Nodes: []plan.Node{n}}, g); got != tt.may {
-			t.Errorf("%s: may split: %t", name, got)
+		state := plan.State{Nodes: []plan.Node{{ID: "n1", Name: "one"}}, Groups: []plan.Group{
+			{ID: 1, Leader: "n2", Commit: 1000, Placed: []string{"n1", "n2"}, Replicas: []plan.Replica{{Node: "n1", Reachable: true, Applied: 1000 - splitLag}}},
+			{ID: 2},
+		}}
+		f := facts{&state.Nodes[0], &state.Groups[0], &peerv1.GroupStatus{}, &peerv1.GroupStatus{StateBytes: size}, &peerv1.GroupStatus{StateBytes: size}}
+		change(f)
+		seen := memory{
+			facts: map[groupKey]*peerv1.GroupStatus{{"n2", 1}: f.lead, {"n1", 1}: f.own, {"n1", 2}: f.neighbor},
+			room:  map[string]uint64{"n1": splitBytes(size)},
+		}
+		due, wait := nextSplit(fsm.Layout{Slots: []fsm.Slots{{End: 10000}, {First: 10000, End: 16384}}, Wanted: 3}, state, seen)
+		if (due != nil) != (want == "") || (wait.Why == "") != (want == "") || !strings.Contains(wait.Why, want) {
+			t.Errorf("the split %v is due, and %q waits; want %q", due, wait.Why, want)
 		}
 	}
 }

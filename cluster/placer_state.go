@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -94,10 +95,18 @@ type memory struct {
 	full map[string]time.Time
 	// calm is for automatic splits.
 	calm calm
+	// splitWait is what the next split waits for, if anything.
+	splitWait plan.Waiting
+	// facts is what the replicas have said, and room how many bytes each node that watches its disk may still use.
+	facts map[groupKey]*peerv1.GroupStatus
+	room  map[string]uint64
 }
 
 func newMemory() memory {
-	return memory{map[string]time.Time{}, map[groupKey]time.Time{}, map[uint32]groupMarks{}, map[string]bool{}, map[string]time.Time{}, calm{}}
+	return memory{
+		heard: map[string]time.Time{}, caught: map[groupKey]time.Time{}, marks: map[uint32]groupMarks{}, short: map[string]bool{},
+		full: map[string]time.Time{}, room: map[string]uint64{},
+	}
 }
 
 // groupMarks has two marks from one term of a leader. Each mark is how far the leader had
@@ -132,6 +141,13 @@ func (p *placer) remember(m memory) {
 	p.memory = m
 }
 
+// lastRound returns the memory of the last round.
+func (p *placer) lastRound() memory {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.memory
+}
+
 // gatherState asks all nodes about their groups and combines the answers for the planner.
 // It also returns the changes under way, and the memory for the next round. Only the loop
 // may store that memory: another caller would disturb what the loop measures.
@@ -148,6 +164,7 @@ func (p *placer) gatherState(ctx context.Context) (plan.State, []plan.Change, me
 	p.mu.Unlock()
 
 	v.now, v.facts = p.now(), groupsByID(nodes, answers)
+	v.after.facts = v.facts
 	catalog := p.node.catalog.machine
 	placing := catalog.Placing()
 	state := plan.State{Settings: plan.Settings{
@@ -294,6 +311,28 @@ func (v *clusterView) markLeader(id uint32, leader string, lead *peerv1.GroupSta
 	}
 	v.after.marks[id] = m
 	return m.settled.applied
+}
+
+// stuckReplicas lists the replicas that run, and cannot catch up.
+func (m memory) stuckReplicas(state plan.State) (list []plan.Waiting) {
+	for _, g := range state.Groups {
+		for _, l := range m.facts[groupKey{g.Leader, g.ID}].GetLaggards() {
+			if node := l.GetNode(); l.GetStuck() && takesPart(m.facts[groupKey{node, g.ID}]) {
+				why := fmt.Sprintf("%s on %s cannot catch up: %s", listGroups([]uint32{g.ID}), labelIn(state, node), l.GetWhy())
+				list = append(list, plan.Waiting{Group: g.ID, Node: node, Why: why})
+			}
+		}
+	}
+	return list
+}
+
+// labelIn returns the name of a node, or its id if it has no name of its own.
+func labelIn(state plan.State, id string) string {
+	names := map[string]string{}
+	for _, n := range state.Nodes {
+		names[n.ID] = n.Name
+	}
+	return label(names, id)
 }
 
 // takesPart reports whether a replica takes part in its group: it is open and not halted.

@@ -28,6 +28,63 @@ func (w *world) calm() {
 	}
 }
 
+// endsWithALoss reports whether a minority of the nodes is lost for good at the end, as in half of the schedules.
+func (w *world) endsWithALoss() bool { return w.seed%2 == 0 }
+
+// loseMinority makes the cluster depend on a node that needs copies from nodes that have just restarted. Every shard must serve
+// again.
+func (w *world) loseMinority() {
+	nodes := w.up()
+	w.shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	away := nodes[0]
+	var lost []*worldNode
+	for _, n := range nodes[1:] {
+		if w.canSpare(append(slices.Clip(lost), n)...) {
+			lost = append(lost, n)
+		}
+	}
+	if len(lost) == 0 || !w.canSpare(away) {
+		return
+	}
+	work := func() {
+		for range 10 {
+			w.clients.act()
+		}
+		w.settle()
+	}
+	w.bereft = true
+	w.crash(away)
+	work()
+	for _, n := range w.up() {
+		for _, r := range n.proc.open() {
+			_ = r.Snapshot(n.proc.node.ctx) // it fails for a replica without entries, which has no log to cut
+		}
+		w.crash(n)
+	}
+	installs := w.counts["installs"]
+	for _, n := range nodes {
+		if !slices.Contains(lost, n) {
+			w.start(n)
+		}
+	}
+	if work(); w.broken == "" {
+		w.atRest()
+	}
+	w.counts["copies after a loss"] += w.counts["installs"] - installs
+}
+
+// canSpare reports whether every group has a majority without these nodes.
+func (w *world) canSpare(nodes ...*worldNode) bool {
+	for id := uint32(0); id <= w.shards; id++ {
+		voters := w.log(id).voters
+		left := slices.DeleteFunc(slices.Clone(voters), func(v string) bool { return w.nodes[v].proc == nil || slices.Contains(nodes, w.nodes[v]) })
+		if len(left) <= len(voters)/2 {
+			return false
+		}
+	}
+	return true
+}
+
 // quietRounds is how many rounds a cluster without faults may take to come to rest.
 const quietRounds = 60
 
@@ -124,7 +181,7 @@ func (w *world) unfinished() string {
 				return fmt.Sprintf("shard %d works with model %d in mode %v, the catalog has %d in %v", id, st.ModelVersion, st.Mode, cat.Version, cat.Mode)
 			}
 		}
-		if !sameSet(l.voters, w.check.catalog.Placement(id).GetReplicas()) || len(l.nonvoters) > 0 {
+		if !w.bereft && (!sameSet(l.voters, w.check.catalog.Placement(id).GetReplicas()) || len(l.nonvoters) > 0) {
 			return fmt.Sprintf("shard %d is placed on %v; %v vote and %v follow", id, w.check.catalog.Placement(id).GetReplicas(), l.voters, l.nonvoters)
 		}
 	}
@@ -135,6 +192,9 @@ func (w *world) unfinished() string {
 		if _, ok := w.check.catalog.JointTask(m.Key, 1); ok && m.Mode == typesv1.ModelMode_MODEL_MODE_SEALED {
 			return "there are deviations that were not judged together"
 		}
+	}
+	if w.bereft {
+		return "" // placement waits for the lost nodes
 	}
 	return w.unplaced()
 }

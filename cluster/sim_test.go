@@ -52,6 +52,9 @@ func (w *world) run(steps int) {
 	if w.settle(); w.broken == "" {
 		w.atRest()
 	}
+	if w.endsWithALoss() && w.broken == "" {
+		w.loseMinority()
+	}
 }
 
 // atRest checks what must hold once nothing is left to do.
@@ -144,8 +147,8 @@ func TestDeterministicSimulation(t *testing.T) {
 // about placement, so that the checks have something to check. The floors are about half of
 // what the schedules contain.
 var simFloors = map[bool]map[string]int{
-	true:  {"steps": 600, "novel": 150, "verdicts": 130, "seals": 12, "verdicts while replicas move": 30, "unplaced": 35, "changes": 180, "transfers": 25, "held": 70, "freed": 30},
-	false: {"steps": 600, "novel": 130, "verdicts": 110, "seals": 10, "held": 70, "freed": 30},
+	true:  {"steps": 600, "novel": 150, "verdicts": 130, "seals": 12, "verdicts while replicas move": 30, "unplaced": 35, "changes": 180, "transfers": 25, "held": 70, "freed": 30, "copies after a loss": 10},
+	false: {"steps": 600, "novel": 130, "verdicts": 110, "seals": 10, "held": 70, "freed": 30, "copies after a loss": 10},
 }
 
 // report fails the test if a check of the world failed, and prints how to reproduce that

@@ -19,6 +19,8 @@ const (
 	// leaderlessAfter is how long a group has no leader before the node reports it: an election takes
 	// less.
 	leaderlessAfter = 10 * time.Second
+	// explainEvery is how often a node with such a group asks the other nodes for the reason.
+	explainEvery = 30 * time.Second
 )
 
 // NotReady returns why this node does not serve clients, and "" if it serves.
@@ -57,11 +59,23 @@ func (n *Node) Unopened() string {
 type leaderless struct {
 	node *Node
 
+	// logged has the reason that the log last gave for each group, and explained is when it was found. Only run uses them.
+	logged    map[uint32]string
+	explained time.Time
+
 	mu    sync.Mutex // guards since
-	since map[uint32]time.Time
+	since map[uint32]spell
 }
 
-func newLeaderless(n *Node) *leaderless { return &leaderless{node: n, since: map[uint32]time.Time{}} }
+// spell is a time without a leader. empty is set if the replica on this node knows no members: the group may not count on it yet.
+type spell struct {
+	since time.Time
+	empty bool
+}
+
+func newLeaderless(n *Node) *leaderless {
+	return &leaderless{node: n, logged: map[uint32]string{}, since: map[uint32]spell{}}
+}
 
 func (l *leaderless) run(ctx context.Context) {
 	ticker := time.NewTicker(leaderlessEvery)
@@ -70,6 +84,7 @@ func (l *leaderless) run(ctx context.Context) {
 		select {
 		case now := <-ticker.C:
 			l.look(now)
+			l.explain(ctx, now)
 		case <-ctx.Done():
 			return
 		}
@@ -77,38 +92,69 @@ func (l *leaderless) run(ctx context.Context) {
 }
 
 func (l *leaderless) look(now time.Time) {
-	without := map[uint32]time.Time{}
+	without := map[uint32]spell{}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, g := range l.node.host.Groups() {
-		if _, known := g.Leader(); known {
+		// Only the node that was elected knows that it has not committed its first entry.
+		leader, known := g.Leader()
+		if _, leading := g.Leading(); leading || known && leader != l.node.cfg.Self.GetId() {
 			continue
 		}
-		if voters, _ := g.Members(); len(voters) == 0 {
-			continue // the group does not count on this replica yet
+		voters, _ := g.Members()
+		s, before := l.since[g.ID()]
+		if empty := len(voters) == 0; !before || s.empty != empty {
+			s = spell{now, empty}
 		}
-		since, before := l.since[g.ID()]
-		if !before {
-			since = now
-		}
-		without[g.ID()] = since
+		without[g.ID()] = s
 	}
 	l.since = without
 }
 
-func (l *leaderless) describe(now time.Time) string {
+// groups returns the groups that have had no leader for longer than an election takes. With empty, that includes those whose
+// replica here has nothing yet.
+func (l *leaderless) groups(now time.Time, empty bool) (ids []uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var ids []uint32
-	for id, since := range l.since {
-		if now.Sub(since) >= leaderlessAfter {
+	for id, s := range l.since {
+		if now.Sub(s.since) >= leaderlessAfter && (empty || !s.empty) {
 			ids = append(ids, id)
 		}
 	}
+	return ids
+}
+
+func (l *leaderless) describe(now time.Time) string {
+	ids := l.groups(now, false)
 	if len(ids) == 0 {
 		return ""
 	}
-	return "it reaches no leader of " + listGroups(ids) + ": most nodes that vote there are down or cut off"
+	return "it reaches no leader of " + listGroups(ids) + ": most nodes that vote there are down, cut off or behind"
+}
+
+// explain logs why groups have no leader, in one line for each new reason.
+func (l *leaderless) explain(ctx context.Context, now time.Time) {
+	ids := l.groups(now, true)
+	maps.DeleteFunc(l.logged, func(id uint32, _ string) bool { return !slices.Contains(ids, id) })
+	if len(ids) == 0 || now.Sub(l.explained) < explainEvery {
+		return
+	}
+	l.explained = now
+	nodes := l.node.catalog.machine.Nodes()
+	all := reportsOf(nodes, l.node.askAll(ctx, nodes, false))
+	counted, byReason := l.groups(now, false), map[string][]uint32{}
+	for _, id := range ids {
+		why := all.about(id, l.node.catalog.machine).whyNoLeader()
+		if why == "" && slices.Contains(counted, id) {
+			why = "this node does not hear the leader that other nodes have"
+		}
+		if why != "" && l.logged[id] != why && ctx.Err() == nil {
+			l.logged[id], byReason[why] = why, append(byReason[why], id)
+		}
+	}
+	for _, why := range slices.Sorted(maps.Keys(byReason)) {
+		l.node.log.Warn("there is no leader, so requests wait or fail", "for", listGroups(byReason[why]), "why", why)
+	}
 }
 
 // listGroups sorts ids, and names the first of these groups.

@@ -111,6 +111,7 @@ func drawStatus(w io.Writer, p cli.Painter, s StatusJSON, hash bool) {
 		cli.Printf(w, "%s: replicas and leaders stay where they are until 'spex cluster resume'.\n", p.Paint(cli.Warn, "Paused"))
 	}
 	drawActivities(w, s.Shards)
+	drawSplitWait(w, p, s.SplitWait)
 	drawNotifications(w, p, s)
 	drawZones(w, p, s)
 	drawShardAdvice(w, p, s.ShardAdvice)
@@ -170,6 +171,8 @@ func drawGroups(w io.Writer, p cli.Painter, groups []shardJSON) {
 			switch {
 			case r.State != "leader" && r.State != "follower":
 				members[i] += " (" + r.State + ")"
+			case r.Behind != "":
+				members[i] += " (behind)"
 			case !r.Voter && g.FailureTolerance != nil:
 				members[i] += " (no vote)"
 			}

@@ -17,7 +17,7 @@ type StatusJSON struct {
 	FeatureLevel  uint32      `json:"feature_level"`    // the feature level that the cluster uses
 	ReplicasAsked uint32      `json:"replicas_asked"`   // replicas that each shard should have
 	Paused        bool        `json:"placement_paused"` // replicas and leaders stay where they are
-	Healthy       bool        `json:"healthy"`          // all nodes respond; all groups have a leader and their replicas, and agree on their state
+	Healthy       bool        `json:"healthy"`          // all nodes respond; all groups have a leader and replicas that keep up, and agree on their state
 	Problems      []string    `json:"problems"`         // why it is not healthy, a sentence each
 	Nodes         []nodeJSON  `json:"nodes"`            // the members
 	Catalog       shardJSON   `json:"catalog"`          // the group with id 0
@@ -27,6 +27,7 @@ type StatusJSON struct {
 
 	ZoneRisks   []zoneRiskJSON   `json:"zone_risks,omitempty"`   // the zones whose loss would stop a group; they do not count against `healthy`
 	ShardAdvice *shardAdviceJSON `json:"shard_advice,omitempty"` // if the cluster has too few shards for its nodes
+	SplitWait   string           `json:"split_wait,omitempty"`   // what the next split of a shard waits for; it does not count against `healthy`
 }
 
 // nodeJSON is one node of the cluster.
@@ -59,8 +60,9 @@ type shardJSON struct {
 	Formed           bool          `json:"formed"`      // the group has been formed
 	Instances        uint64        `json:"instances"`   // the number of instances
 	Awaiting         uint64        `json:"awaiting"`
-	FailureTolerance *int32        `json:"failure_tolerance"` // voters that may fail before writes stop; negative if they have; null if unknown
-	Replicas         []replicaJSON `json:"replicas"`          // its replicas
+	FailureTolerance *int32        `json:"failure_tolerance"`   // voters that may fail before writes stop; negative if they have; null if unknown
+	Replicas         []replicaJSON `json:"replicas"`            // its replicas
+	NoLeader         string        `json:"no_leader,omitempty"` // why it has no leader
 }
 
 // replicaJSON is one member of a Raft group.
@@ -76,6 +78,7 @@ type replicaJSON struct {
 	StateHashIndex uint64 `json:"state_hash_index"` // the log index of that state
 	Error          string `json:"error"`            // what is wrong with it, or empty
 	Activity       string `json:"activity"`         // how far it is with a copy that it sends, receives or loads, or empty
+	Behind         string `json:"behind,omitempty"` // why it runs and yet does not keep up; it does not count for `failure_tolerance`
 }
 
 func statusToJSON(s *spexv1.GetStatusResponse) StatusJSON {
@@ -90,7 +93,7 @@ func statusToJSON(s *spexv1.GetStatusResponse) StatusJSON {
 		Catalog:       shardToJSON(s.GetCatalog()),
 		Shards:        cli.MapSlice(s.GetShards(), shardToJSON),
 	}
-	out.AwaitingRestore = s.GetAwaitingRestore()
+	out.AwaitingRestore, out.SplitWait = s.GetAwaitingRestore(), s.GetSplitWait()
 	out.ZoneRisks, out.ShardAdvice = cli.MapSlice(s.GetZoneRisks(), zoneRiskToJSON), shardAdviceToJSON(s.GetShardAdvice())
 	out.Problems = append([]string{}, statusProblems(out)...)
 	out.Healthy = len(out.Problems) == 0
@@ -141,6 +144,7 @@ func shardToJSON(s *spexv1.ShardStatus) shardJSON {
 		Awaiting:         s.GetAwaiting(),
 		FailureTolerance: s.FailureTolerance,
 		Replicas:         cli.MapSlice(s.GetReplicas(), replicaToJSON),
+		NoLeader:         s.GetNoLeader(),
 	}
 }
 
@@ -157,5 +161,6 @@ func replicaToJSON(r *spexv1.ReplicaStatus) replicaJSON {
 		StateHashIndex: r.GetStateHashIndex(),
 		Error:          r.GetError(),
 		Activity:       r.GetActivity(),
+		Behind:         r.GetBehind(),
 	}
 }

@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -34,6 +37,7 @@ func statusProblems(s StatusJSON) []string {
 		problems = append(problems, fmt.Sprintf("the cluster has %s for %d replicas: add nodes, or accept fewer copies with 'spex cluster placement --replicas %d'", cli.Plural(n, "node"), s.ReplicasAsked, n))
 	}
 	groups := append([]shardJSON{s.Catalog}, s.Shards...)
+	problems = append(problems, behindProblems(s.Nodes, groups)...)
 	problems = append(problems, groupProblems(s, groups)...)
 	for _, g := range groups {
 		for _, r := range g.Replicas {
@@ -49,11 +53,33 @@ func statusProblems(s StatusJSON) []string {
 	return problems
 }
 
+// behindProblems names the nodes that run, and whose replicas do not keep up. It gives the reason of the first such replica.
+func behindProblems(nodes []nodeJSON, groups []shardJSON) (problems []string) {
+	behind, why := map[string][]uint32{}, map[string]string{}
+	for _, g := range groups {
+		for _, r := range g.Replicas {
+			if r.Behind != "" {
+				behind[r.NodeID], why[r.NodeID] = append(behind[r.NodeID], g.ID), cmp.Or(why[r.NodeID], r.Behind)
+			}
+		}
+	}
+	for _, n := range nodes {
+		switch ids, node := behind[n.ID], nodeLabel(n.ID, n.Name); {
+		case len(ids) == 1:
+			problems = append(problems, fmt.Sprintf("%s is behind on %s: %s", groupLabel(ids[0]), node, why[n.ID]))
+		case len(ids) > 1:
+			problems = append(problems, fmt.Sprintf("%s are behind on %s; for %s, %s", groupLabels(ids), node, groupLabel(ids[0]), why[n.ID]))
+		}
+	}
+	return problems
+}
+
 // groupProblems returns which groups are not formed, have no leader, have too few replicas, or survive
 // fewer failures than they should.
 func groupProblems(s StatusJSON, groups []shardJSON) []string {
 	designed := (int32(s.ReplicasAsked) - 1) / 2
-	var unformed, leaderless, fragile []uint32
+	var unformed, stopped, fragile []uint32
+	leaderless := map[string][]uint32{}      // by the reason
 	few := make([][]uint32, s.ReplicasAsked) // groups with too few replicas, by their number of replicas
 	for _, g := range groups {
 		switch {
@@ -61,12 +87,14 @@ func groupProblems(s StatusJSON, groups []shardJSON) []string {
 			unformed = append(unformed, g.ID)
 			continue
 		case g.Leader == "":
-			leaderless = append(leaderless, g.ID)
+			leaderless[g.NoLeader] = append(leaderless[g.NoLeader], g.ID)
 			continue
 		case g.ID != 0 && uint32(len(g.Replicas)) < s.ReplicasAsked:
 			few[len(g.Replicas)] = append(few[len(g.Replicas)], g.ID)
 		}
-		if g.FailureTolerance != nil && *g.FailureTolerance < designed {
+		if g.FailureTolerance != nil && *g.FailureTolerance < 0 {
+			stopped = append(stopped, g.ID)
+		} else if g.FailureTolerance != nil && *g.FailureTolerance < designed {
 			fragile = append(fragile, g.ID)
 		}
 	}
@@ -86,7 +114,11 @@ func groupProblems(s StatusJSON, groups []shardJSON) []string {
 	} else {
 		say(unformed, "is not formed yet", "are not formed yet")
 	}
-	say(leaderless, "has no leader", "have no leader")
+	for _, why := range slices.Sorted(maps.Keys(leaderless)) {
+		because := strings.TrimSuffix(": "+why, ": ") // an earlier release gives no reason
+		say(leaderless[why], "has no leader"+because, "have no leader"+because)
+	}
+	say(stopped, "cannot write: most of its voters are down or behind", "cannot write: most of their voters are down or behind")
 	than := fmt.Sprintf("fewer failures than the %d that %d replicas should survive", designed, s.ReplicasAsked)
 	say(fragile, "survives "+than, "survive "+than)
 	for n, ids := range few {

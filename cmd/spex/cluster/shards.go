@@ -15,13 +15,14 @@ import (
 
 // shardsJSON is the document of `spex cluster shards`.
 type shardsJSON struct {
-	Wanted      uint32           `json:"wanted"`       // how many shards the cluster should have
-	Shards      []shardSlotsJSON `json:"shards"`       // the shards that it has, sorted by id
-	Splits      []splitJSON      `json:"splits"`       // the splits that are still to come, in their order
-	FewestSlots uint32           `json:"fewest_slots"` // the slots of the smallest shard after these splits
-	MostSlots   uint32           `json:"most_slots"`   // those of the largest
-	DryRun      bool             `json:"dry_run"`      // `wanted` and the splits only show what would happen
-	Changed     bool             `json:"changed"`      // this call changed the wanted number
+	Wanted      uint32           `json:"wanted"`            // how many shards the cluster should have
+	Shards      []shardSlotsJSON `json:"shards"`            // the shards that it has, sorted by id
+	Splits      []splitJSON      `json:"splits"`            // the splits that are still to come, in their order
+	FewestSlots uint32           `json:"fewest_slots"`      // the slots of the smallest shard after these splits
+	MostSlots   uint32           `json:"most_slots"`        // those of the largest
+	DryRun      bool             `json:"dry_run"`           // `wanted` and the splits only show what would happen
+	Changed     bool             `json:"changed"`           // this call changed the wanted number
+	Waiting     string           `json:"waiting,omitempty"` // what the next split waits for
 }
 
 // shardSlotsJSON is a shard with its slots.
@@ -54,6 +55,9 @@ show the shards and the splits that are still to come.
 A multiple of the present number keeps equal shards equal. With any other number the largest
 shard has up to twice the slots of the smallest: --dry-run shows it.
 
+A split waits while a replica of its shard is away or behind, and says for which. A number is
+refused, also with --dry-run, if a node lacks the disk space for a split.
+
 Shards cannot be merged. To stop splitting, give the number that the cluster has by now.`,
 		Example: `  spex cluster shards
   spex cluster shards 24 --dry-run
@@ -71,9 +75,6 @@ Shards cannot be merged. To stop splitting, give the number that the cluster has
 				} else {
 					resp.Layout, err = c.Shards(cmd.Context())
 				}
-				if err == nil && wanted > 0 && len(resp.GetLayout().GetSplits()) > 0 {
-					noteAbsentNodes(cmd.Context(), a, c)
-				}
 				if err == nil && wait.wait {
 					resp.Layout, err = wait.split(cmd.Context(), a, c)
 				}
@@ -89,16 +90,6 @@ Shards cannot be merged. To stop splitting, give the number that the cluster has
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the splits, and change nothing")
 	wait.flags(cmd, "wait until the last split has finished")
 	return cmd
-}
-
-// noteAbsentNodes warns of nodes that would miss the splits. Without a status it says nothing.
-func noteAbsentNodes(ctx context.Context, a *cli.App, c *client.Client) {
-	status, _ := c.Status(ctx, false)
-	for _, n := range status.GetNodes() {
-		if !n.GetReachable() {
-			a.Notef("node %s does not respond: shards that split meanwhile have a replica fewer until it has caught up", nodeLabel(n.GetId(), n.GetName()))
-		}
-	}
 }
 
 // wantedShards checks the command line, and returns its number of shards, 0 for none.
@@ -124,11 +115,15 @@ func (w waiter) split(ctx context.Context, a *cli.App, c *client.Client) (layout
 		if layout, err = c.Shards(ctx); err != nil || len(layout.GetSplits()) == 0 {
 			return "", err
 		}
+		progress := fmt.Sprintf("%d of %d shards; ", len(layout.GetShards()), layout.GetWanted())
+		if layout.GetWaiting() != "" {
+			return progress + layout.GetWaiting(), nil
+		}
 		next, verb := layout.GetSplits()[0], "is next"
 		if next.GetBegun() {
 			verb = "splits"
 		}
-		return fmt.Sprintf("%d of %d shards; shard %d %s", len(layout.GetShards()), layout.GetWanted(), next.GetParent(), verb), nil
+		return fmt.Sprintf("%sshard %d %s", progress, next.GetParent(), verb), nil
 	})
 	if ctx.Err() != nil {
 		a.Notef("the command stops waiting, and the cluster continues: 'spex cluster shards' shows how far it is")
@@ -137,7 +132,7 @@ func (w waiter) split(ctx context.Context, a *cli.App, c *client.Client) (layout
 }
 
 func shardsToJSON(l *spexv1.ShardLayout) shardsJSON {
-	out := shardsJSON{Wanted: l.GetWanted(), Splits: []splitJSON{}, FewestSlots: l.GetFewestSlots(), MostSlots: l.GetMostSlots()}
+	out := shardsJSON{Wanted: l.GetWanted(), Splits: []splitJSON{}, FewestSlots: l.GetFewestSlots(), MostSlots: l.GetMostSlots(), Waiting: l.GetWaiting()}
 	for _, s := range l.GetShards() {
 		out.Shards = append(out.Shards, shardSlotsJSON{s.GetShard(), s.GetFirstSlot(), s.GetLastSlot(), s.GetParent()})
 	}
@@ -179,5 +174,12 @@ func drawShards(w io.Writer, p cli.Painter, out shardsJSON, listShards bool) {
 		cli.Printf(w, "The cluster has %s. After %s it would have %d of %s. Nothing is changed.\n", has, splits, out.Wanted, sizes)
 	default:
 		cli.Printf(w, "The cluster has %s. After %s it will have %d of %s: 'spex cluster shards --wait' follows that.\n", has, splits, out.Wanted, sizes)
+	}
+	drawSplitWait(w, p, out.Waiting)
+}
+
+func drawSplitWait(w io.Writer, p cli.Painter, why string) {
+	if why != "" {
+		cli.Printf(w, "%s: %s.\n", p.Paint(cli.Warn, "Waiting"), why)
 	}
 }

@@ -48,17 +48,19 @@ export function health(status) {
   const groups = [status.catalog, ...status.shards].filter(Boolean);
   const lost = status.nodes.filter(n => !n.reachable);
   const leaderless = groups.filter(g => !g.leader), halted = groups.filter(g => g.replicas.some(r => r.error && status.nodes.find(n => n.id === r.node_id)?.reachable));
+  const behind = groups.flatMap(g => g.replicas.filter(r => r.behind).map(r => ({ ...r, group: g.id ? `Shard ${g.id}` : 'The catalog' })));
   const least = Math.min(...groups.map(g => g.failure_tolerance ?? 0));
   const full = status.nodes.filter(n => ['SPACE_LEVEL_LOW', 'SPACE_LEVEL_STOP'].includes(n.space?.level));
   const heavy = status.nodes.filter(n => ['MEMORY_LEVEL_LOW', 'MEMORY_LEVEL_STOP', 'MEMORY_LEVEL_FULL'].includes(n.memory?.level));
   const alarms = status.nodes.flatMap(n => n.alarms.map(a => `${n.name}: ${a}`));
   const line = `${count(status.nodes.length, 'node')}, ${count(status.shards.length, 'shard')}, ${survives(least)}`;
   const names = nodes => list(nodes.map(n => label(status, n)));
-  if (leaderless.length) return { kind: 'violates', title: `${count(leaderless.length, 'shard')} without a leader`, line, what: 'Steps of these shards wait. Start the servers that do not answer.' };
+  if (leaderless.length) return { kind: 'violates', title: `${count(leaderless.length, 'shard')} without a leader`, line, what: `Steps of these shards wait. ${leaderless[0].no_leader ? `The reason: ${leaderless[0].no_leader}.` : 'Start the servers that do not answer.'}` };
   if (lost.length) return { kind: 'violates', title: `${names(lost)} ${lost.length > 1 ? 'do' : 'does'} not answer`, line, what: 'Start the server again with the same data directory. If it is lost for good, remove it:', run: `spex cluster remove ${lost[0].id}` };
   if (full.length) return { kind: 'violates', title: `The disk of ${names(full)} is nearly full`, line, what: 'Free some space, or move its replicas away:', run: `spex cluster decommission ${label(status, full[0])}` };
   if (heavy.length) return { kind: 'violates', title: `${names(heavy)} ${heavy.length > 1 ? 'are' : 'is'} nearly out of memory`, line, what: 'Give the nodes more memory, or a smaller --instance-cache.' };
   if (halted.length) return { kind: 'violates', title: `${count(halted.length, 'replica')} has stopped`, line, what: 'The log of its node says why.' };
+  if (behind.length) return { kind: 'violates', title: `${count(behind.length, 'replica')} ${behind.length > 1 ? 'are' : 'is'} behind`, line, what: `${behind[0].group} on ${behind[0].node_name || behind[0].node_id}: ${behind[0].behind}.` };
   if (alarms.length) return { kind: 'violates', title: alarms[0], line };
   return { kind: '', title: 'Healthy', line };
 }
@@ -68,8 +70,8 @@ const signs = { leads: '●', follows: '○', copies: '◌', lost: '✕' };
 function replica(group, node) {
   const r = group.replicas.find(x => x.node_id === node.id);
   if (!r) return '';
-  const kind = r.error || !node.reachable ? 'lost' : group.leader === node.id ? 'leads' : r.voter ? 'follows' : 'copies';
-  return h(`span.${kind}`, { title: `${node.name} ${kind}${r.error ? `: ${r.error}` : ''}${Number(r.lag) ? `, ${r.lag} entries behind` : ''}` }, h('span', { 'aria-hidden': 'true' }, signs[kind]), h('span.hidden', null, kind));
+  const kind = r.error || !node.reachable ? 'lost' : group.leader === node.id ? 'leads' : r.voter && !r.behind ? 'follows' : 'copies';
+  return h(`span.${kind}`, { title: `${node.name} ${kind}${r.error || r.behind ? `: ${r.error || r.behind}` : ''}${Number(r.lag) ? `, ${r.lag} entries behind` : ''}` }, h('span', { 'aria-hidden': 'true' }, signs[kind]), h('span.hidden', null, kind));
 }
 
 const moveText = m => ({

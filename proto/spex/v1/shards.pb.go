@@ -215,11 +215,13 @@ type ShardLayout struct {
 	Wanted uint32 `protobuf:"varint,1,opt,name=wanted,proto3" json:"wanted,omitempty"`
 	// By id.
 	Shards []*ShardSlots `protobuf:"bytes,2,rep,name=shards,proto3" json:"shards,omitempty"`
-	// The splits that lead to the wanted number, in their order. A shard that cannot split yet lets others go first.
+	// The splits that lead to the wanted number, in their order. A shard that cannot split yet holds up the later ones.
 	Splits []*ShardSplit `protobuf:"bytes,3,rep,name=splits,proto3" json:"splits,omitempty"`
 	// The sizes of the smallest and the largest shard after these splits.
-	FewestSlots   uint32 `protobuf:"varint,4,opt,name=fewest_slots,json=fewestSlots,proto3" json:"fewest_slots,omitempty"`
-	MostSlots     uint32 `protobuf:"varint,5,opt,name=most_slots,json=mostSlots,proto3" json:"most_slots,omitempty"`
+	FewestSlots uint32 `protobuf:"varint,4,opt,name=fewest_slots,json=fewestSlots,proto3" json:"fewest_slots,omitempty"`
+	MostSlots   uint32 `protobuf:"varint,5,opt,name=most_slots,json=mostSlots,proto3" json:"most_slots,omitempty"`
+	// What the next split waits for, for people. Empty if it does not wait.
+	Waiting       string `protobuf:"bytes,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -287,6 +289,13 @@ func (x *ShardLayout) GetMostSlots() uint32 {
 		return x.MostSlots
 	}
 	return 0
+}
+
+func (x *ShardLayout) GetWaiting() string {
+	if x != nil {
+		return x.Waiting
+	}
+	return ""
 }
 
 // ShardSlots has the slots of a shard, both ends included.
@@ -451,14 +460,15 @@ const file_spex_v1_shards_proto_rawDesc = "" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"[\n" +
 	"\x11SetShardsResponse\x12,\n" +
 	"\x06layout\x18\x01 \x01(\v2\x14.spex.v1.ShardLayoutR\x06layout\x12\x18\n" +
-	"\achanged\x18\x02 \x01(\bR\achanged\"\xc1\x01\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\"\xdb\x01\n" +
 	"\vShardLayout\x12\x16\n" +
 	"\x06wanted\x18\x01 \x01(\rR\x06wanted\x12+\n" +
 	"\x06shards\x18\x02 \x03(\v2\x13.spex.v1.ShardSlotsR\x06shards\x12+\n" +
 	"\x06splits\x18\x03 \x03(\v2\x13.spex.v1.ShardSplitR\x06splits\x12!\n" +
 	"\ffewest_slots\x18\x04 \x01(\rR\vfewestSlots\x12\x1d\n" +
 	"\n" +
-	"most_slots\x18\x05 \x01(\rR\tmostSlots\"v\n" +
+	"most_slots\x18\x05 \x01(\rR\tmostSlots\x12\x18\n" +
+	"\awaiting\x18\x06 \x01(\tR\awaiting\"v\n" +
 	"\n" +
 	"ShardSlots\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1d\n" +

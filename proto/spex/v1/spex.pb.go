@@ -7806,7 +7806,10 @@ type ReplicaStatus struct {
 	// Whether the replica has a vote in the group's configuration.
 	Voter bool `protobuf:"varint,120,opt,name=voter,proto3" json:"voter,omitempty"`
 	// How far the replica is with a copy of the shard that it sends, receives or loads, for people. Empty if there is none.
-	Activity      string `protobuf:"bytes,500,opt,name=activity,proto3" json:"activity,omitempty"`
+	Activity string `protobuf:"bytes,500,opt,name=activity,proto3" json:"activity,omitempty"`
+	// Why the replica runs and yet does not keep up with its leader, for people. Empty if it does, and while a new replica without
+	// a vote catches up.
+	Behind        string `protobuf:"bytes,810,opt,name=behind,proto3" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7918,6 +7921,13 @@ func (x *ReplicaStatus) GetActivity() string {
 	return ""
 }
 
+func (x *ReplicaStatus) GetBehind() string {
+	if x != nil {
+		return x.Behind
+	}
+	return ""
+}
+
 type ShardStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 0 is the catalog.
@@ -7931,9 +7941,12 @@ type ShardStatus struct {
 	Awaiting   uint64           `protobuf:"varint,8,opt,name=awaiting,proto3" json:"awaiting,omitempty"`
 	// How many more voters may fail before the group can no longer write. Negative if it
 	// cannot write now; absent if no node knows its configuration.
+	// A voter that is behind does not count.
 	FailureTolerance *int32 `protobuf:"varint,120,opt,name=failure_tolerance,json=failureTolerance,proto3,oneof" json:"failure_tolerance,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Why the group has no leader, for people. Empty if it has one.
+	NoLeader      string `protobuf:"bytes,810,opt,name=no_leader,json=noLeader,proto3" json:"no_leader,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShardStatus) Reset() {
@@ -8029,6 +8042,13 @@ func (x *ShardStatus) GetFailureTolerance() int32 {
 	return 0
 }
 
+func (x *ShardStatus) GetNoLeader() string {
+	if x != nil {
+		return x.NoLeader
+	}
+	return ""
+}
+
 type GetStatusResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId   string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -8047,7 +8067,9 @@ type GetStatusResponse struct {
 	// The zones whose loss would leave a group without a majority. Empty if no node has a zone.
 	ZoneRisks []*ZoneRisk `protobuf:"bytes,650,rep,name=zone_risks,json=zoneRisks,proto3" json:"zone_risks,omitempty"`
 	// Absent if the cluster has enough shards for its nodes.
-	ShardAdvice   *ShardAdvice `protobuf:"bytes,651,opt,name=shard_advice,json=shardAdvice,proto3" json:"shard_advice,omitempty"`
+	ShardAdvice *ShardAdvice `protobuf:"bytes,651,opt,name=shard_advice,json=shardAdvice,proto3" json:"shard_advice,omitempty"`
+	// What the next split of a shard waits for, for people. Empty if no split waits.
+	SplitWait     string `protobuf:"bytes,810,opt,name=split_wait,json=splitWait,proto3" json:"split_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8164,6 +8186,13 @@ func (x *GetStatusResponse) GetShardAdvice() *ShardAdvice {
 		return x.ShardAdvice
 	}
 	return nil
+}
+
+func (x *GetStatusResponse) GetSplitWait() string {
+	if x != nil {
+		return x.SplitWait
+	}
+	return ""
 }
 
 // ZoneRisk names the groups that would have no majority without one zone.
@@ -10332,7 +10361,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\fhttp_address\x18\xd2\x01 \x01(\tR\vhttpAddress\x12C\n" +
 	"\rnotifications\x18\xdc\x01 \x01(\v2\x1c.spex.types.v1.NotificationsR\rnotifications\x12$\n" +
 	"\rfeature_level\x18\xac\x02 \x01(\rR\ffeatureLevel\x12\x13\n" +
-	"\x04zone\x18\x8a\x05 \x01(\tR\x04zone\"\xc7\x02\n" +
+	"\x04zone\x18\x8a\x05 \x01(\tR\x04zone\"\xe0\x02\n" +
 	"\rReplicaStatus\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1b\n" +
 	"\tnode_name\x18\x02 \x01(\tR\bnodeName\x12\x14\n" +
@@ -10345,7 +10374,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x10state_hash_index\x18\b \x01(\x04R\x0estateHashIndex\x12\x14\n" +
 	"\x05error\x18\t \x01(\tR\x05error\x12\x14\n" +
 	"\x05voter\x18x \x01(\bR\x05voter\x12\x1b\n" +
-	"\bactivity\x18\xf4\x03 \x01(\tR\bactivity\"\xb8\x02\n" +
+	"\bactivity\x18\xf4\x03 \x01(\tR\bactivity\x12\x17\n" +
+	"\x06behind\x18\xaa\x06 \x01(\tR\x06behind\"\xd6\x02\n" +
 	"\vShardStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1f\n" +
@@ -10356,8 +10386,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06formed\x18\x06 \x01(\bR\x06formed\x12\x1c\n" +
 	"\tinstances\x18\a \x01(\x04R\tinstances\x12\x1a\n" +
 	"\bawaiting\x18\b \x01(\x04R\bawaiting\x120\n" +
-	"\x11failure_tolerance\x18x \x01(\x05H\x00R\x10failureTolerance\x88\x01\x01B\x14\n" +
-	"\x12_failure_tolerance\"\x87\x04\n" +
+	"\x11failure_tolerance\x18x \x01(\x05H\x00R\x10failureTolerance\x88\x01\x01\x12\x1c\n" +
+	"\tno_leader\x18\xaa\x06 \x01(\tR\bnoLeaderB\x14\n" +
+	"\x12_failure_tolerance\"\xa7\x04\n" +
 	"\x11GetStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12!\n" +
@@ -10372,7 +10403,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x10awaiting_restore\x18\x82\x01 \x01(\bR\x0fawaitingRestore\x121\n" +
 	"\n" +
 	"zone_risks\x18\x8a\x05 \x03(\v2\x11.spex.v1.ZoneRiskR\tzoneRisks\x128\n" +
-	"\fshard_advice\x18\x8b\x05 \x01(\v2\x14.spex.v1.ShardAdviceR\vshardAdvice\"f\n" +
+	"\fshard_advice\x18\x8b\x05 \x01(\v2\x14.spex.v1.ShardAdviceR\vshardAdvice\x12\x1e\n" +
+	"\n" +
+	"split_wait\x18\xaa\x06 \x01(\tR\tsplitWait\"f\n" +
 	"\bZoneRisk\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x16\n" +
 	"\x06shards\x18\x02 \x03(\rR\x06shards\x12\x1c\n" +

@@ -86,7 +86,7 @@ func (x ChangeMembershipRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMembershipRequest_Kind.Descriptor instead.
 func (ChangeMembershipRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25, 0}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26, 0}
 }
 
 // Target names the cluster, group, sender and receiver of a request. The cluster id is
@@ -1919,7 +1919,9 @@ type StatusResponse struct {
 	Groups []*GroupStatus         `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	// For a request with copy_bytes: the free disk space that is not reserved for other copies.
 	CopyRoomBytes *uint64 `protobuf:"varint,810,opt,name=copy_room_bytes,json=copyRoomBytes,proto3,oneof" json:"copy_room_bytes,omitempty"`
-	Version       string  `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// On the leader of the catalog: what the next split waits for, if anything.
+	SplitWait string `protobuf:"bytes,811,opt,name=split_wait,json=splitWait,proto3" json:"split_wait,omitempty"`
+	Version   string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The node's clock when it answered, unix nanoseconds.
 	TimeUnixNano int64 `protobuf:"varint,110,opt,name=time_unix_nano,json=timeUnixNano,proto3" json:"time_unix_nano,omitempty"`
 	// How far that clock is ahead of the median of its peers' clocks; absent if the node
@@ -1991,6 +1993,13 @@ func (x *StatusResponse) GetCopyRoomBytes() uint64 {
 		return *x.CopyRoomBytes
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetSplitWait() string {
+	if x != nil {
+		return x.SplitWait
+	}
+	return ""
 }
 
 func (x *StatusResponse) GetVersion() string {
@@ -2124,7 +2133,13 @@ type GroupStatus struct {
 	// How far the replica is with a copy that it sends, receives or loads, for people.
 	Activity string `protobuf:"bytes,500,opt,name=activity,proto3" json:"activity,omitempty"`
 	// The size of the instances on disk. Releases that keep them in memory leave it out.
-	StateBytes    uint64 `protobuf:"varint,810,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
+	StateBytes uint64 `protobuf:"varint,810,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"`
+	// How much of that belongs to other shards since a split, and is still to be swept out.
+	UnsweptBytes uint64 `protobuf:"varint,811,opt,name=unswept_bytes,json=unsweptBytes,proto3" json:"unswept_bytes,omitempty"`
+	// On the replica that Raft has elected: the members that do not keep up with it.
+	Laggards []*Laggard `protobuf:"bytes,812,rep,name=laggards,proto3" json:"laggards,omitempty"`
+	// The replica gives no vote, since it was deleted on its node and has not caught up again.
+	Abstains      bool `protobuf:"varint,813,opt,name=abstains,proto3" json:"abstains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2285,6 +2300,90 @@ func (x *GroupStatus) GetStateBytes() uint64 {
 	return 0
 }
 
+func (x *GroupStatus) GetUnsweptBytes() uint64 {
+	if x != nil {
+		return x.UnsweptBytes
+	}
+	return 0
+}
+
+func (x *GroupStatus) GetLaggards() []*Laggard {
+	if x != nil {
+		return x.Laggards
+	}
+	return nil
+}
+
+func (x *GroupStatus) GetAbstains() bool {
+	if x != nil {
+		return x.Abstains
+	}
+	return false
+}
+
+// Laggard is a member of a group that does not keep up with its leader.
+type Laggard struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// A clause for people.
+	Why string `protobuf:"bytes,2,opt,name=why,proto3" json:"why,omitempty"`
+	// It makes no progress.
+	Stuck         bool `protobuf:"varint,3,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Laggard) Reset() {
+	*x = Laggard{}
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Laggard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Laggard) ProtoMessage() {}
+
+func (x *Laggard) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Laggard.ProtoReflect.Descriptor instead.
+func (*Laggard) Descriptor() ([]byte, []int) {
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Laggard) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Laggard) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+func (x *Laggard) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
+}
+
 // ReadReportsRequest asks any replica of a shard for the reports after an id. If there
 // is none, the replica waits for one for up to wait_nanos.
 type ReadReportsRequest struct {
@@ -2307,7 +2406,7 @@ type ReadReportsRequest struct {
 
 func (x *ReadReportsRequest) Reset() {
 	*x = ReadReportsRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2319,7 +2418,7 @@ func (x *ReadReportsRequest) String() string {
 func (*ReadReportsRequest) ProtoMessage() {}
 
 func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2332,7 +2431,7 @@ func (x *ReadReportsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsRequest.ProtoReflect.Descriptor instead.
 func (*ReadReportsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadReportsRequest) GetAfterId() uint64 {
@@ -2403,7 +2502,7 @@ type ReadReportsResponse struct {
 
 func (x *ReadReportsResponse) Reset() {
 	*x = ReadReportsResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2415,7 +2514,7 @@ func (x *ReadReportsResponse) String() string {
 func (*ReadReportsResponse) ProtoMessage() {}
 
 func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2428,7 +2527,7 @@ func (x *ReadReportsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadReportsResponse.ProtoReflect.Descriptor instead.
 func (*ReadReportsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadReportsResponse) GetReports() []*v1.Report {
@@ -2468,7 +2567,7 @@ type ChangeMembershipRequest struct {
 
 func (x *ChangeMembershipRequest) Reset() {
 	*x = ChangeMembershipRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2579,7 @@ func (x *ChangeMembershipRequest) String() string {
 func (*ChangeMembershipRequest) ProtoMessage() {}
 
 func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2592,7 @@ func (x *ChangeMembershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ChangeMembershipRequest) GetTarget() *Target {
@@ -2539,7 +2638,7 @@ type ChangeMembershipResponse struct {
 
 func (x *ChangeMembershipResponse) Reset() {
 	*x = ChangeMembershipResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2650,7 @@ func (x *ChangeMembershipResponse) String() string {
 func (*ChangeMembershipResponse) ProtoMessage() {}
 
 func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2663,7 @@ func (x *ChangeMembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMembershipResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMembershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 type PlacementRequest struct {
@@ -2576,7 +2675,7 @@ type PlacementRequest struct {
 
 func (x *PlacementRequest) Reset() {
 	*x = PlacementRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2687,7 @@ func (x *PlacementRequest) String() string {
 func (*PlacementRequest) ProtoMessage() {}
 
 func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2700,7 @@ func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
 func (*PlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PlacementRequest) GetTarget() *Target {
@@ -2630,7 +2729,7 @@ type PlacementResponse struct {
 
 func (x *PlacementResponse) Reset() {
 	*x = PlacementResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2741,7 @@ func (x *PlacementResponse) String() string {
 func (*PlacementResponse) ProtoMessage() {}
 
 func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2754,7 @@ func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
 func (*PlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PlacementResponse) GetSteps() []*PlacementChange {
@@ -2721,7 +2820,7 @@ type PlacementChange struct {
 
 func (x *PlacementChange) Reset() {
 	*x = PlacementChange{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2832,7 @@ func (x *PlacementChange) String() string {
 func (*PlacementChange) ProtoMessage() {}
 
 func (x *PlacementChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2845,7 @@ func (x *PlacementChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementChange.ProtoReflect.Descriptor instead.
 func (*PlacementChange) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PlacementChange) GetKind() int32 {
@@ -2795,7 +2894,7 @@ type PlacementWait struct {
 
 func (x *PlacementWait) Reset() {
 	*x = PlacementWait{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2906,7 @@ func (x *PlacementWait) String() string {
 func (*PlacementWait) ProtoMessage() {}
 
 func (x *PlacementWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +2919,7 @@ func (x *PlacementWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementWait.ProtoReflect.Descriptor instead.
 func (*PlacementWait) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PlacementWait) GetGroup() uint32 {
@@ -2855,7 +2954,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2966,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2979,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadStateRequest) GetTarget() *Target {
@@ -2906,7 +3005,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +3017,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_spex_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +3030,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_spex_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadStateResponse) GetData() []byte {
@@ -3080,10 +3179,12 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"purge_only\x18\x90\x03 \x01(\bR\tpurgeOnly\x12\x1e\n" +
 	"\n" +
-	"copy_bytes\x18\xaa\x06 \x01(\x04R\tcopyBytes\"\xcf\x05\n" +
+	"copy_bytes\x18\xaa\x06 \x01(\x04R\tcopyBytes\"\xef\x05\n" +
 	"\x0eStatusResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.spex.peer.v1.GroupStatusR\x06groups\x12,\n" +
-	"\x0fcopy_room_bytes\x18\xaa\x06 \x01(\x04H\x00R\rcopyRoomBytes\x88\x01\x01\x12\x18\n" +
+	"\x0fcopy_room_bytes\x18\xaa\x06 \x01(\x04H\x00R\rcopyRoomBytes\x88\x01\x01\x12\x1e\n" +
+	"\n" +
+	"split_wait\x18\xab\x06 \x01(\tR\tsplitWait\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12$\n" +
 	"\x0etime_unix_nano\x18n \x01(\x03R\ftimeUnixNano\x121\n" +
 	"\x12clock_offset_nanos\x18o \x01(\x03H\x01R\x10clockOffsetNanos\x88\x01\x01\x12\x16\n" +
@@ -3102,7 +3203,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\vpurge_error\x18\x91\x03 \x01(\tR\n" +
 	"purgeErrorB\x12\n" +
 	"\x10_copy_room_bytesB\x15\n" +
-	"\x13_clock_offset_nanos\"\x92\x04\n" +
+	"\x13_clock_offset_nanos\"\x89\x05\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
@@ -3125,7 +3226,14 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\asettled\x18\x85\x01 \x01(\bR\asettled\x12\x1b\n" +
 	"\bactivity\x18\xf4\x03 \x01(\tR\bactivity\x12 \n" +
 	"\vstate_bytes\x18\xaa\x06 \x01(\x04R\n" +
-	"stateBytes\"\x8c\x02\n" +
+	"stateBytes\x12$\n" +
+	"\runswept_bytes\x18\xab\x06 \x01(\x04R\funsweptBytes\x122\n" +
+	"\blaggards\x18\xac\x06 \x03(\v2\x15.spex.peer.v1.LaggardR\blaggards\x12\x1b\n" +
+	"\babstains\x18\xad\x06 \x01(\bR\babstains\"E\n" +
+	"\aLaggard\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
+	"\x03why\x18\x02 \x01(\tR\x03why\x12\x14\n" +
+	"\x05stuck\x18\x03 \x01(\bR\x05stuck\"\x8c\x02\n" +
 	"\x12ReadReportsRequest\x12\x1e\n" +
 	"\bafter_id\x18\x01 \x01(\x04H\x00R\aafterId\x88\x01\x01\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -3206,7 +3314,7 @@ func file_spex_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_spex_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(ChangeMembershipRequest_Kind)(0),      // 0: spex.peer.v1.ChangeMembershipRequest.Kind
 	(*Target)(nil),                         // 1: spex.peer.v1.Target
@@ -3232,140 +3340,142 @@ var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(*StatusRequest)(nil),                  // 21: spex.peer.v1.StatusRequest
 	(*StatusResponse)(nil),                 // 22: spex.peer.v1.StatusResponse
 	(*GroupStatus)(nil),                    // 23: spex.peer.v1.GroupStatus
-	(*ReadReportsRequest)(nil),             // 24: spex.peer.v1.ReadReportsRequest
-	(*ReadReportsResponse)(nil),            // 25: spex.peer.v1.ReadReportsResponse
-	(*ChangeMembershipRequest)(nil),        // 26: spex.peer.v1.ChangeMembershipRequest
-	(*ChangeMembershipResponse)(nil),       // 27: spex.peer.v1.ChangeMembershipResponse
-	(*PlacementRequest)(nil),               // 28: spex.peer.v1.PlacementRequest
-	(*PlacementResponse)(nil),              // 29: spex.peer.v1.PlacementResponse
-	(*PlacementChange)(nil),                // 30: spex.peer.v1.PlacementChange
-	(*PlacementWait)(nil),                  // 31: spex.peer.v1.PlacementWait
-	(*ReadStateRequest)(nil),               // 32: spex.peer.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),              // 33: spex.peer.v1.ReadStateResponse
-	(*v1.InitInstanceRequest)(nil),         // 34: spex.v1.InitInstanceRequest
-	(*v1.DeleteInstanceRequest)(nil),       // 35: spex.v1.DeleteInstanceRequest
-	(*v1.GetInstanceRequest)(nil),          // 36: spex.v1.GetInstanceRequest
-	(*v1.GetHistoryRequest)(nil),           // 37: spex.v1.GetHistoryRequest
-	(*v1.ListInstancesRequest)(nil),        // 38: spex.v1.ListInstancesRequest
-	(*v1.ListDeviationsRequest)(nil),       // 39: spex.v1.ListDeviationsRequest
-	(*v1.MockInstanceRequest)(nil),         // 40: spex.v1.MockInstanceRequest
-	(*v1.DeleteMatchingRequest)(nil),       // 41: spex.v1.DeleteMatchingRequest
-	(*v1.SendTestNotificationRequest)(nil), // 42: spex.v1.SendTestNotificationRequest
-	(*v1.MigrateInstancesRequest)(nil),     // 43: spex.v1.MigrateInstancesRequest
-	(*v1.CountInstancesRequest)(nil),       // 44: spex.v1.CountInstancesRequest
-	(*v11.Specification)(nil),              // 45: spex.types.v1.Specification
-	(*v12.Tally)(nil),                      // 46: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 47: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 48: spex.v1.TransitionResult
-	(*v12.Split)(nil),                      // 49: spex.state.v1.Split
-	(*v1.StepResponse)(nil),                // 50: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 51: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 52: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 53: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 54: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 55: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 56: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 57: spex.v1.NotificationTest
-	(*v1.TrySpecificationResponse)(nil),    // 58: spex.v1.TrySpecificationResponse
-	(*v1.MigrateInstancesResponse)(nil),    // 59: spex.v1.MigrateInstancesResponse
-	(*v1.CountInstancesResponse)(nil),      // 60: spex.v1.CountInstancesResponse
-	(*v12.Command)(nil),                    // 61: spex.state.v1.Command
-	(*v11.ErrorDetail)(nil),                // 62: spex.types.v1.ErrorDetail
-	(*v12.Node)(nil),                       // 63: spex.state.v1.Node
-	(*v11.Space)(nil),                      // 64: spex.types.v1.Space
-	(*v11.Memory)(nil),                     // 65: spex.types.v1.Memory
-	(*v11.Notifications)(nil),              // 66: spex.types.v1.Notifications
-	(v11.ReportKind)(0),                    // 67: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 68: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 69: spex.v1.ReportGap
+	(*Laggard)(nil),                        // 24: spex.peer.v1.Laggard
+	(*ReadReportsRequest)(nil),             // 25: spex.peer.v1.ReadReportsRequest
+	(*ReadReportsResponse)(nil),            // 26: spex.peer.v1.ReadReportsResponse
+	(*ChangeMembershipRequest)(nil),        // 27: spex.peer.v1.ChangeMembershipRequest
+	(*ChangeMembershipResponse)(nil),       // 28: spex.peer.v1.ChangeMembershipResponse
+	(*PlacementRequest)(nil),               // 29: spex.peer.v1.PlacementRequest
+	(*PlacementResponse)(nil),              // 30: spex.peer.v1.PlacementResponse
+	(*PlacementChange)(nil),                // 31: spex.peer.v1.PlacementChange
+	(*PlacementWait)(nil),                  // 32: spex.peer.v1.PlacementWait
+	(*ReadStateRequest)(nil),               // 33: spex.peer.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),              // 34: spex.peer.v1.ReadStateResponse
+	(*v1.InitInstanceRequest)(nil),         // 35: spex.v1.InitInstanceRequest
+	(*v1.DeleteInstanceRequest)(nil),       // 36: spex.v1.DeleteInstanceRequest
+	(*v1.GetInstanceRequest)(nil),          // 37: spex.v1.GetInstanceRequest
+	(*v1.GetHistoryRequest)(nil),           // 38: spex.v1.GetHistoryRequest
+	(*v1.ListInstancesRequest)(nil),        // 39: spex.v1.ListInstancesRequest
+	(*v1.ListDeviationsRequest)(nil),       // 40: spex.v1.ListDeviationsRequest
+	(*v1.MockInstanceRequest)(nil),         // 41: spex.v1.MockInstanceRequest
+	(*v1.DeleteMatchingRequest)(nil),       // 42: spex.v1.DeleteMatchingRequest
+	(*v1.SendTestNotificationRequest)(nil), // 43: spex.v1.SendTestNotificationRequest
+	(*v1.MigrateInstancesRequest)(nil),     // 44: spex.v1.MigrateInstancesRequest
+	(*v1.CountInstancesRequest)(nil),       // 45: spex.v1.CountInstancesRequest
+	(*v11.Specification)(nil),              // 46: spex.types.v1.Specification
+	(*v12.Tally)(nil),                      // 47: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 48: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 49: spex.v1.TransitionResult
+	(*v12.Split)(nil),                      // 50: spex.state.v1.Split
+	(*v1.StepResponse)(nil),                // 51: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 52: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 53: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 54: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 55: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 56: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 57: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 58: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 59: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 60: spex.v1.MigrateInstancesResponse
+	(*v1.CountInstancesResponse)(nil),      // 61: spex.v1.CountInstancesResponse
+	(*v12.Command)(nil),                    // 62: spex.state.v1.Command
+	(*v11.ErrorDetail)(nil),                // 63: spex.types.v1.ErrorDetail
+	(*v12.Node)(nil),                       // 64: spex.state.v1.Node
+	(*v11.Space)(nil),                      // 65: spex.types.v1.Space
+	(*v11.Memory)(nil),                     // 66: spex.types.v1.Memory
+	(*v11.Notifications)(nil),              // 67: spex.types.v1.Notifications
+	(v11.ReportKind)(0),                    // 68: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 69: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 70: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
 	4,  // 1: spex.peer.v1.ForwardRequest.limits:type_name -> spex.peer.v1.SpecLimit
 	9,  // 2: spex.peer.v1.ForwardRequest.slots:type_name -> spex.peer.v1.SlotSpan
-	34, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
+	35, // 3: spex.peer.v1.ForwardRequest.init:type_name -> spex.v1.InitInstanceRequest
 	7,  // 4: spex.peer.v1.ForwardRequest.steps:type_name -> spex.peer.v1.StepBatch
-	35, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
-	36, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
-	37, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
-	38, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
-	39, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
-	40, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
-	41, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
-	24, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
+	36, // 5: spex.peer.v1.ForwardRequest.delete:type_name -> spex.v1.DeleteInstanceRequest
+	37, // 6: spex.peer.v1.ForwardRequest.get:type_name -> spex.v1.GetInstanceRequest
+	38, // 7: spex.peer.v1.ForwardRequest.history:type_name -> spex.v1.GetHistoryRequest
+	39, // 8: spex.peer.v1.ForwardRequest.list:type_name -> spex.v1.ListInstancesRequest
+	40, // 9: spex.peer.v1.ForwardRequest.deviations:type_name -> spex.v1.ListDeviationsRequest
+	41, // 10: spex.peer.v1.ForwardRequest.mock:type_name -> spex.v1.MockInstanceRequest
+	42, // 11: spex.peer.v1.ForwardRequest.delete_matching:type_name -> spex.v1.DeleteMatchingRequest
+	25, // 12: spex.peer.v1.ForwardRequest.reports:type_name -> spex.peer.v1.ReadReportsRequest
 	5,  // 13: spex.peer.v1.ForwardRequest.models:type_name -> spex.peer.v1.ReadModelsRequest
-	42, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
+	43, // 14: spex.peer.v1.ForwardRequest.notify:type_name -> spex.v1.SendTestNotificationRequest
 	3,  // 15: spex.peer.v1.ForwardRequest.trial:type_name -> spex.peer.v1.TrialRequest
-	43, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
-	44, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
-	45, // 18: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
-	46, // 19: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	47, // 20: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	48, // 21: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	49, // 22: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
-	50, // 23: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	44, // 16: spex.peer.v1.ForwardRequest.migrate:type_name -> spex.v1.MigrateInstancesRequest
+	45, // 17: spex.peer.v1.ForwardRequest.count:type_name -> spex.v1.CountInstancesRequest
+	46, // 18: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	47, // 19: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	48, // 20: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	49, // 21: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	50, // 22: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
+	51, // 23: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
 	8,  // 24: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	51, // 25: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	52, // 26: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	53, // 27: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	54, // 28: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	55, // 29: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	56, // 30: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	25, // 31: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	52, // 25: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	53, // 26: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	54, // 27: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	55, // 28: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	56, // 29: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	57, // 30: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	26, // 31: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
 	6,  // 32: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	57, // 33: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	58, // 34: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
-	59, // 35: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
-	60, // 36: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
+	58, // 33: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	59, // 34: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	60, // 35: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	61, // 36: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
 	1,  // 37: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	61, // 38: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	62, // 39: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	62, // 38: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	63, // 39: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
 	1,  // 40: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
 	1,  // 41: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
 	1,  // 42: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
 	1,  // 43: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	63, // 44: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	64, // 44: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
 	1,  // 45: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
 	23, // 46: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	64, // 47: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	65, // 48: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	66, // 49: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	67, // 50: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	68, // 51: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	69, // 52: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 53: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 54: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 55: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	30, // 56: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	30, // 57: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	30, // 58: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	31, // 59: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 60: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 61: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	11, // 62: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	13, // 63: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	15, // 64: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	17, // 65: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	19, // 66: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	21, // 67: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	26, // 68: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	28, // 69: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	32, // 70: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	10, // 71: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	12, // 72: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	14, // 73: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	16, // 74: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	18, // 75: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	20, // 76: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	22, // 77: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	27, // 78: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	29, // 79: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	33, // 80: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	71, // [71:81] is the sub-list for method output_type
-	61, // [61:71] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	65, // 47: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	66, // 48: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	67, // 49: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	24, // 50: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
+	68, // 51: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	69, // 52: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	70, // 53: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 54: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 55: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 56: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	31, // 57: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	31, // 58: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	31, // 59: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	32, // 60: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 61: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 62: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	11, // 63: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	13, // 64: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	15, // 65: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	17, // 66: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	19, // 67: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	21, // 68: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	27, // 69: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	29, // 70: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	33, // 71: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	10, // 72: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	12, // 73: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	14, // 74: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	16, // 75: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	18, // 76: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	20, // 77: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	22, // 78: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	28, // 79: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	30, // 80: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	34, // 81: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	72, // [72:82] is the sub-list for method output_type
+	62, // [62:72] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -3407,14 +3517,14 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardResponse_Count)(nil),
 	}
 	file_spex_peer_v1_peer_proto_msgTypes[21].OneofWrappers = []any{}
-	file_spex_peer_v1_peer_proto_msgTypes[23].OneofWrappers = []any{}
+	file_spex_peer_v1_peer_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_peer_v1_peer_proto_rawDesc), len(file_spex_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
