@@ -335,7 +335,7 @@ func TestBrokenTable(t *testing.T) {
 		}
 	}
 	for _, b := range broken.Breaks() {
-		if b != broken.CutBeforeCheckpoint && !slices.ContainsFunc(breakCases, func(c breakCase) bool { return c.what == b }) {
+		if b != broken.CutBeforeCheckpoint && outageBreaks[b] == "" && !slices.ContainsFunc(breakCases, func(c breakCase) bool { return c.what == b }) {
 			t.Errorf("no case of breakCases covers the break %s", b)
 		}
 	}

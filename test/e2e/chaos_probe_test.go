@@ -66,7 +66,7 @@ func (s *servers) startProbes(spec string, shards int) *probes {
 	p.start = func(covered map[uint32]bool) uint32 {
 		setup, cancel := context.WithTimeout(ctx, 60*time.Second)
 		defer cancel()
-		id := fmt.Sprintf("probe-%d", begun)
+		id := fmt.Sprintf("%s-%d", spec, begun)
 		begun++
 		resp, err := admin.Init(setup, spec, id)
 		if err != nil {

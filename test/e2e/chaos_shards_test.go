@@ -87,7 +87,7 @@ type splitting struct {
 }
 
 // TestFailpointSplitting splits shards under the checked workload, with deadlines and a watch. At each stage of a split a
-// node dies, or is cut off; or it misses two splits altogether.
+// node dies, or is cut off; or it misses the split altogether.
 func TestFailpointSplitting(t *testing.T) {
 	t.Run("kill", func(t *testing.T) {
 		if inNetwork(t, failpointBinary) {
@@ -106,8 +106,8 @@ func TestFailpointSplitting(t *testing.T) {
 	})
 	t.Run("asleep", func(t *testing.T) {
 		if skipIfShort(t); inNetwork(t, failpointBinary) {
-			s := startSplitting(t, "sleep:1ms", []string{stageApplied})
-			s.sleepThroughSplits()
+			s := startSplitting(t, fmt.Sprintf("sleep:%s@1", stageStall), []string{stageBeforePropose, stageApplied})
+			s.sleepThroughSplit()
 			s.finish()
 		}
 	})
@@ -240,31 +240,27 @@ func (s *splitting) cutOffStalled(nd *node) {
 
 const stageApplied = "cluster/split-applied"
 
-// sleepThroughSplits has a node miss two splits, and the log entries about them: it gets parents and children as copies.
-func (s *splitting) sleepThroughSplits() {
+const stageBeforePropose = "cluster/split-before-propose"
+
+// sleepThroughSplit has a node miss a split that has begun, and the log entries about it: it gets parent and child as copies.
+func (s *splitting) sleepThroughSplit() {
 	t, sleeper := s.a.t, s.leader()
-	wake := s.killNodes(sleeper)
-	s.askForShards(2)
-	s.awaitShards()
-	// After an erasure, the nodes cut all their logs.
-	ctx, cancel := context.WithTimeout(context.Background(), 2*recovery)
-	defer cancel()
-	erased, err := s.a.admin.Erase(ctx, client.EraseFilter{IDs: []string{"nobody"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for cut := 0; cut < len(s.a.nodes)-1; wait(100 * time.Millisecond) {
-		st, err := s.a.admin.ErasureStatus(ctx, erased.Number)
-		if err != nil {
-			t.Fatalf("the logs are not cut: %v", err)
+	s.askForShards(1)
+	for deadline := time.Now().Add(recovery); ; wait(10 * time.Millisecond) {
+		if _, hit := s.reached(sleeper, stageBeforePropose); hit {
+			break
+		} else if time.Now().After(deadline) {
+			t.Fatalf("the leader %s has not reached %s", sleeper.name, stageBeforePropose)
 		}
-		cut = len(slices.DeleteFunc(st.GetNodes(), func(n *spexv1.NodeErasure) bool { return !n.GetDone() }))
 	}
+	wake := s.killNodes(sleeper)
+	s.awaitShards()
+	s.cutLogs(1)
 	wake()
 	s.note("%s is back", sleeper.name)
 	// The shards now depend on the replicas that it has got.
 	wake = s.killNodes(s.a.without(sleeper)[0])
-	s.probe.await(t, time.Now(), recovery, "the node that missed two splits is needed for a majority")
+	s.probe.await(t, time.Now(), recovery, "the node that missed the split is needed for a majority")
 	wake()
 	if _, replayed := s.reached(sleeper, stageApplied); replayed {
 		t.Errorf("%s has applied a split, and so needed no copy", sleeper.name)

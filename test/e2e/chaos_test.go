@@ -164,6 +164,9 @@ func chaosRound(t *testing.T, seed uint64, only *fault) {
 	if v.Counts.Operations < chaosOperations || v.Counts.Unknown == 0 || elections == 0 {
 		t.Errorf("seed %d is not a valid round: it needs %d operations, an unknown outcome and a changed leader", seed, chaosOperations)
 	}
+	if seed%2 == 0 && !t.Failed() {
+		r.loseMinority()
+	}
 	if t.Failed() {
 		t.Logf("repeat the round with -chaos.seed=%d -chaos.seeds=1", seed)
 	}
@@ -215,10 +218,10 @@ func (r *round) freeze(s strike) {
 	r.probe.await(r.a.t, time.Now(), recovery, fmt.Sprintf("seed %d: %s lasts still", r.seed, s.fault.name))
 	r.record(s, from, time.Since(from), went, true)
 	if s.splits > 0 {
-		r.askForShards(s.splits)
-		r.awaitShards()
+		r.askForShards(s.splits) // they wait for the minority, unless it has no replica of their shards
 	}
 	heal()
+	r.awaitShards()
 	r.probe.await(r.a.t, time.Now(), recovery, fmt.Sprintf("seed %d: all is healed", r.seed))
 	r.noteLeaders()
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,7 +55,8 @@ func upgradeFrom(t *testing.T, old string) {
 		t.Helper()
 		const duration = 6 * time.Second
 		over := time.After(duration)
-		running := s.startSpex("drill", "--duration", duration.String(), "--groups", "2", "-o", "json")
+		history := filepath.Join(s.dir, "history.json")
+		running := s.startSpex("drill", "--duration", duration.String(), "--groups", "2", "--history", history, "-o", "json")
 		stop := permits.load()
 		defer stop()
 		wait(time.Second) // the restart must fall into the drill
@@ -69,8 +72,11 @@ func upgradeFrom(t *testing.T, old string) {
 		if r.code != 0 {
 			t.Fatalf("a drill during the restart of %s: exit status %d\n%s%s", nd.name, r.code, r.stdout, r.stderr)
 		}
-		if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 || report.Counts.Unknown > 0 {
+		if report := decode[drillReport](t, r.stdout); !report.OK || report.Counts.Acknowledged < 100 {
 			t.Errorf("a drill during the restart of %s: %+v", nd.name, report)
+		}
+		if failed := unanswered(t, history); len(failed) > 0 {
+			t.Errorf("calls got no response during the restart of %s: %q", nd.name, failed)
 		}
 		s.awaitAgreement(time.Minute)
 	}
@@ -102,8 +108,8 @@ func upgradeFrom(t *testing.T, old string) {
 	}
 	restart(s.nodes[0], "")
 	c := s.dial()
-	if _, err := c.ApplyYAML(t.Context(), "wallet.yaml", []byte(walletSpec)); !errors.Is(err, client.ErrFeatureLevel) {
-		t.Errorf("rules before the upgrade is finished: %v", err)
+	if _, err := c.ApplyYAML(t.Context(), "wallet.yaml", []byte(walletSpec)); errors.Is(err, client.ErrFeatureLevel) != (permits.level < fsm.LevelRules) {
+		t.Errorf("rules before the upgrade from level %d is finished: %v", permits.level, err)
 	}
 	stop := permits.load()
 	defer stop()
@@ -129,6 +135,26 @@ func upgradeFrom(t *testing.T, old string) {
 	s.awaitReady(s.nodes[1], time.Minute)
 	wallets.check(c)
 	s.awaitAgreement(time.Minute)
+}
+
+// unanswered returns the errors of the writes in the history of a drill to which no shard has responded. A write that its shard
+// refuses has an unknown outcome too if the restart cut off an earlier attempt. The drill then checks both possibilities.
+func unanswered(t *testing.T, file string) (errs []string) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	refusal := regexp.MustCompile(`INSTANCE_IDENTIFIER_(ALREADY_IN_USE|NOT_FOUND)|SEQUENCE_MISMATCH|REQUEST_ID_REUSED`)
+	h := decode[drill.History](t, string(text))
+	if len(h.Operations) == 0 {
+		t.Fatalf("%s has no operations", file)
+	}
+	for _, o := range slices.Concat(h.Operations, h.Probes) {
+		if o.Outcome == drill.Unknown && !refusal.MatchString(o.Error) {
+			errs = append(errs, o.Error)
+		}
+	}
+	return errs
 }
 
 // splitUnder splits shards while a program of an earlier release, with that feature level, writes and reads. None of its

@@ -14,6 +14,12 @@ import (
 func inBubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()
+	alone(t, f)
+}
+
+// alone is inBubble for a test that decides itself whether it runs in parallel.
+func alone(t *testing.T, f func(t *testing.T)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		// This cleanup runs last. Abandoned calls end by timers, and the time of a bubble stands still
 		// once its function has returned.

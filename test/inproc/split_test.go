@@ -187,6 +187,12 @@ func (s *stageTrap) spring(t testing.TB, cl *client.Client, shards uint32) (node
 	if _, err := cl.SetShards(testContext(t), shards, false); err != nil {
 		t.Fatal(err)
 	}
+	return s.await(t)
+}
+
+// await returns the first node that reaches the stage.
+func (s *stageTrap) await(t testing.TB) (node int) {
+	t.Helper()
 	select {
 	case node = <-s.reached:
 	case <-time.After(Patience):
@@ -368,23 +374,27 @@ func testChildServesBeforeTheCatalogKnowsIt(t *testing.T) {
 	r.check(t, c, 2)
 }
 
-func TestReplicaSleepsThroughTwoSplits(t *testing.T) {
+func TestReplicaSleepsThroughASplit(t *testing.T) {
 	for _, copied := range []bool{false, true} {
 		t.Run(fmt.Sprintf("copied=%t", copied), func(t *testing.T) {
 			long.Only(t)
-			inBubble(t, func(t *testing.T) { testReplicaSleepsThroughTwoSplits(t, copied) })
+			inBubble(t, func(t *testing.T) { testReplicaSleepsThroughASplit(t, copied) })
 		})
 	}
 }
 
-func testReplicaSleepsThroughTwoSplits(t *testing.T, copied bool) {
+func testReplicaSleepsThroughASplit(t *testing.T, copied bool) {
 	var seeded atomic.Int32
+	trap := newStageTrap("before-propose")
 	c := Start(t, Options{Shards: 1, Configure: func(node int, cfg *server.Config) {
-		cfg.Hooks.Split = func(_ context.Context, stage string) error {
-			if node == 2 && stage == "seeded" {
-				seeded.Add(1)
+		trap.configure(node, cfg)
+		if trapped := cfg.Hooks.Split; trapped == nil { // the node that has slept
+			cfg.Hooks.Split = func(_ context.Context, stage string) error {
+				if stage == "seeded" {
+					seeded.Add(1)
+				}
+				return nil
 			}
-			return nil
 		}
 		cfg.Hooks.Group = func(g *shard.Config) {
 			if copied && g.ID != 0 {
@@ -393,12 +403,12 @@ func testReplicaSleepsThroughTwoSplits(t *testing.T, copied bool) {
 		}
 	}})
 	r := newRally(t, c.Client())
+	trap.spring(t, c.Client(), 2)
 	c.Kill(2)
+	close(trap.opened)
+	c.Split(t, 2)
 	cl := c.Client()
-	for _, shards := range []int{2, 4} { // the second round splits the parent again, and its child
-		c.Split(t, shards)
-		r.play(t, cl)
-	}
+	r.play(t, cl)
 	for i := 0; copied && i < 90; i++ { // a log keeps at least 128 entries
 		r.play(t, cl)
 		time.Sleep(pause)
@@ -406,7 +416,7 @@ func testReplicaSleepsThroughTwoSplits(t *testing.T, copied bool) {
 	c.Launch(2)
 	c.AwaitReady(2)
 	r.check(t, c, 2)
-	if got, want := seeded.Load(), map[bool]int32{false: 3, true: 0}[copied]; got != want {
+	if got, want := seeded.Load(), map[bool]int32{false: 1, true: 0}[copied]; got != want {
 		t.Fatalf("the node has made %d children from its own replicas, want %d", got, want)
 	}
 	c.Kill(0) // now the shards need the node that slept
