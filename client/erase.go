@@ -4,6 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/grpc/codes"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -12,7 +15,8 @@ import (
 type EraseFilter struct {
 	// IDs are any number of identifiers, also of instances that were deleted or pruned.
 	IDs []string
-	// Where is as in ListFilter. It selects among the instances that exist.
+	// Where is as in ListFilter. It selects among the instances that exist. Those that were deleted or pruned have no metadata to
+	// select by, so all of them lose the values of metadata and data that reports still have. Their identifiers stay.
 	Where string
 	// DryRun counts what matches and erases nothing.
 	DryRun bool
@@ -33,7 +37,7 @@ type Erasure struct {
 // ErasureStatus tells when.
 //
 // After an error, the Erasure describes what was begun, and the call may be repeated. *PartialError and
-// *UnevaluatedError are as for DeleteMatching.
+// *UnevaluatedError are as for DeleteMatching. Where needs feature level 9; below it, the error matches ErrFeatureLevel.
 func (c *Client) Erase(ctx context.Context, filter EraseFilter) (Erasure, error) {
 	var sum Erasure
 	var missing incompleteness
@@ -52,9 +56,16 @@ func (c *Client) Erase(ctx context.Context, filter EraseFilter) (Erasure, error)
 		sum.Number = max(sum.Number, resp.GetErasure())
 		sum.Matched += resp.GetMatched()
 		sum.Absent = append(sum.Absent, resp.GetAbsent()...)
-		if ids, token = ids[n:], resp.GetNextPageToken(); len(ids) == 0 && token == "" {
-			return sum, joined(missing.errors())
+		if ids, token = ids[n:], resp.GetNextPageToken(); len(ids) > 0 || token != "" {
+			continue
 		}
+		if filter.Where != "" && !filter.DryRun && !resp.GetErasesEnded() {
+			return sum, &Error{
+				Reason: typesv1.Reason_REASON_FEATURE_LEVEL, Code: codes.FailedPrecondition,
+				Message: "the server runs an older release, which leaves the values of deleted and pruned instances in reports: upgrade all nodes, and erase again",
+			}
+		}
+		return sum, joined(missing.errors())
 	}
 }
 

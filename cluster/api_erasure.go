@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/feature"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -25,15 +26,22 @@ func (n *Node) EraseInstances(ctx context.Context, req *spexv1.EraseInstancesReq
 	find := n.findByID
 	if req.GetWhere() != "" {
 		find = n.findByExpression
+		if level := n.catalog.machine.Cluster().FeatureLevel; level < feature.EraseEnded && !req.GetDryRun() {
+			return nil, fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "an erasure by an expression needs feature level %d to reach what deleted and pruned instances have left, "+
+				"and the cluster has level %d: give identifiers, or upgrade all nodes first, and see `spex cluster upgrade`", feature.EraseEnded, level)
+		}
 	}
 	search, cancel := answerContext(ctx)
 	defer cancel()
 	resp, instances, err := find(search, req)
-	// The last page begins an erasure even without a match: the logs may have the metadata of deleted instances.
+	// The last page begins an erasure even without a match: deleted and pruned instances may have left values.
 	if err != nil || req.GetDryRun() || len(instances) == 0 && resp.GetNextPageToken() != "" {
 		return resp, err
 	}
-	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{Namespace: req.GetNamespace(), Instances: instances}}})
+	// No earlier page will do: an instance may end before the search comes to it.
+	resp.ErasesEnded = req.GetWhere() != "" && resp.GetNextPageToken() == ""
+	erasure := &statev1.Erasure{Namespace: req.GetNamespace(), Instances: instances, Ended: resp.ErasesEnded}
+	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_Erase{Erase: erasure}})
 	if err != nil {
 		return nil, err
 	}
@@ -51,14 +59,7 @@ func (n *Node) mayErase(ctx context.Context, namespace string) error {
 		return fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
 			"an erasure needs the grant owner:%s for the whole namespace, and the caller owns only some specifications. An admin gives grants with `spex token create`", namespace)
 	}
-	if err := n.catalog.refresh(ctx); err != nil {
-		return err
-	}
-	if level := n.catalog.machine.Cluster().FeatureLevel; level < fsm.LevelErasure {
-		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-			"an erasure needs feature level %d, and the cluster has level %d: upgrade all nodes first, and see `spex cluster upgrade`", fsm.LevelErasure, level)
-	}
-	return nil
+	return n.catalog.needLevel(ctx, fsm.LevelErasure, "an erasure")
 }
 
 // findByID selects all identifiers of a request. It reads them only to tell the caller which have no instance.

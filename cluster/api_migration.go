@@ -44,21 +44,9 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 	return resp, nil
 }
 
-// needLevelRules reads the catalog linearizably, and refuses a call that some nodes may not know.
-func (n *Node) needLevelRules(ctx context.Context, call string) error {
-	if err := n.catalog.refresh(ctx); err != nil {
-		return err
-	}
-	if level := n.catalog.machine.Cluster().FeatureLevel; level < fsm.LevelRules {
-		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-			"%s needs feature level %d, and the cluster has level %d: upgrade all nodes first, and see `spex cluster upgrade`", call, fsm.LevelRules, level)
-	}
-	return nil
-}
-
 // migrationTarget returns the newest version by a linearizable read, if instances can move there.
 func (n *Node) migrationTarget(ctx context.Context, req *spexv1.MigrateInstancesRequest) (fsm.SpecKey, error) {
-	if err := n.needLevelRules(ctx, "a migration"); err != nil {
+	if err := n.catalog.needLevel(ctx, fsm.LevelRules, "a migration"); err != nil {
 		return fsm.SpecKey{}, err
 	}
 	v, ok := n.catalog.machine.Spec(req.GetNamespace(), req.GetSpec(), 0)

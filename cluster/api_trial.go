@@ -17,7 +17,7 @@ import (
 // TrySpecification goes through the shards in order, and has their histories judged by s, the compiled document of the request. It
 // returns when it has finished all shards, or has done enough for one call. It changes nothing.
 func (n *Node) TrySpecification(ctx context.Context, req *spexv1.TrySpecificationRequest, s *typesv1.Specification) (*spexv1.TrySpecificationResponse, error) {
-	err := n.needLevelRules(ctx, "a dry run")
+	err := n.catalog.needLevel(ctx, fsm.LevelRules, "a dry run")
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -72,4 +73,16 @@ func (n *Node) FinishUpgrade(ctx context.Context, _ *spexv1.FinishUpgradeRequest
 		return nil, err
 	}
 	return &spexv1.FinishUpgradeResponse{FeatureLevel: uint32(res.Version), Changed: res.Changed}, nil
+}
+
+// needLevel reads the catalog linearizably, and refuses a call that some nodes may not know.
+func (c *catalog) needLevel(ctx context.Context, need uint32, call string) error {
+	if err := c.refresh(ctx); err != nil {
+		return err
+	}
+	if level := c.machine.Cluster().FeatureLevel; level < need {
+		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
+			"%s needs feature level %d, and the cluster has level %d: upgrade all nodes first, and see `spex cluster upgrade`", call, need, level)
+	}
+	return nil
 }

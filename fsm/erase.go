@@ -41,6 +41,8 @@ type eraser struct {
 	instances []*statev1.ErasedInstance
 	// through has the last incarnation to erase, by identifier.
 	through map[string]uint64
+	// ended is set if the erasure also concerns the values of all instances that have ended.
+	ended bool
 }
 
 func newEraser(e *statev1.Erasure) eraser {
@@ -48,7 +50,7 @@ func newEraser(e *statev1.Erasure) eraser {
 	for _, in := range e.GetInstances() {
 		through[in.GetId()] = cmp.Or(in.GetIncarnation(), math.MaxUint64)
 	}
-	return eraser{e.GetNamespace(), e.GetInstances(), through}
+	return eraser{e.GetNamespace(), e.GetInstances(), through, e.GetEnded()}
 }
 
 func (e eraser) names(id string) bool { return e.through[id] != 0 }
@@ -83,12 +85,10 @@ func (e eraser) reports(log *reports.Log) {
 		if !e.covers(StepRefOf(r.GetStep())) {
 			return
 		}
-		r.Step.Key.Id, r.Data = erasedID, ""
-		if f := r.Finding; f != nil && f.Rule != "" { // the key of a timeout is its state
-			f.Key, f.Values, f.MissingCauses = nil, nil, nil
-			if f.Text != "" {
-				f.Text = erasedID
-			}
+		r.Step.Key.Id = erasedID
+		eraseValues(r)
+		if r.Finding.GetRule() != "" {
+			r.Finding.MissingCauses = nil
 		}
 		if r.Lost != nil {
 			r.Lost.RequestId = ""
@@ -97,6 +97,23 @@ func (e eraser) reports(log *reports.Log) {
 			r.Judgement.MissingCauses = nil
 		}
 	})
+}
+
+// eraseValues removes all that a report quotes of metadata and of the data of steps.
+func eraseValues(r *statev1.ReportRecord) {
+	r.Data = ""
+	if f := r.Finding; f.GetRule() != "" { // the key of a timeout is its state
+		f.Key, f.Values = nil, nil
+		if f.Text != "" {
+			f.Text = erasedID
+		}
+	}
+}
+
+// hasValues reports whether eraseValues would change a report.
+func hasValues(r *statev1.ReportRecord) bool {
+	f := r.GetFinding()
+	return r.GetData() != "" || f.GetRule() != "" && (len(f.Key)+len(f.Values) > 0 || f.Text != "" && f.Text != erasedID)
 }
 
 // text replaces the identifiers in what a person has written, unless they are part of a longer word.

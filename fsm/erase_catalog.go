@@ -107,7 +107,7 @@ func (c *Catalog) eraseNotifications(e eraser) {
 		for _, seen := range []*statev1.Seen{t.GetSeen(), t.GetMessage().GetSeen()} {
 			if e.names(seen.GetLastInstance()) {
 				seen.LastInstance, seen.Finding = erasedID, ""
-			} else if seen != nil && e.quotedIn(seen.Finding) {
+			} else if seen != nil && (e.quotedIn(seen.Finding) || e.ended && t.GetRule() != "") { // only shards know which instances have ended
 				seen.Finding = ""
 			}
 		}

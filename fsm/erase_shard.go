@@ -4,6 +4,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/stage"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -47,6 +49,12 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		}
 	}
 	e.reports(&s.reports)
+	if e.ended {
+		s.eraseEnded(e.namespace)
+	}
+	if e.ended || s.level >= feature.EraseEnded {
+		s.stage.Expire(s.restore.ended + int64(stage.UploadExpiry) + 1) // the uploads of a restore have whole instances
+	}
 	return Result{}
 }
 

@@ -252,6 +252,17 @@ func peekInstance(packed string) (state string, createdAt, updatedAt int64) {
 	return u.text(), createdAt, updatedAt
 }
 
+// peekIncarnation returns the incarnation of the instance in a packed record, 0 for a tombstone or no record.
+func peekIncarnation(packed string) (_ uint64, err error) {
+	defer catchMalformed(&err, "the record of an instance")
+	if packed == "" || packed[0]&packedLive == 0 {
+		return 0, nil
+	}
+	u := unpacker{data: packed[1:]}
+	u.spec()
+	return u.uvarint(), nil
+}
+
 // unpacker reads a packed record. Its strings are parts of the packed one. It panics if the record ends too early.
 type unpacker struct{ data string }
 

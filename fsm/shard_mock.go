@@ -42,6 +42,7 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 		s.keepInit(rec, &next.window)
 		s.live--
 		next.lost = nil
+		rec.cached.ended = true // so that an erasure removes the old instance from the files
 	}
 	next.live.seq, next.live.state, next.live.history.first, next.live.rules = 1, c.GetState(), 2, sp.ruleSet.Unknown()
 	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.now, Kind: requests.Mock, Incarnation: next.incarnation, Seq: 1, Verdict: typesv1.Verdict_VERDICT_OK, Index: s.applied}

@@ -55,7 +55,9 @@ func newInstanceEraseCommand(a *cli.App) *cobra.Command {
 backups, and cut the Raft logs and snapshots that hold them on every node.
 
 An ID may be that of an instance that was deleted or pruned. --where selects among
-the instances that exist; without --yes it counts them and erases nothing.
+the instances that exist; without --yes it counts them and erases nothing. Deleted
+and pruned instances have no metadata to select by, so --where removes the values of
+metadata and data from the reports of all of them. Their identifiers stay.
 
 The command waits for the nodes that respond, and exits with status 1 unless all
 nodes are done. A node that is down cleans its files when it is back; --status
@@ -155,6 +157,7 @@ func (o eraseOptions) draw(w io.Writer, p cli.Painter, out erasureJSON) {
 	switch {
 	case out.DryRun:
 		cli.Printf(w, "found %s; nothing is erased without --yes\n", cli.Plural(out.Matched, "instance"))
+		cli.Printf(w, "with --yes, the reports of all deleted and pruned instances of the namespace also lose their values of metadata and data\n")
 		return
 	case out.Erasure == 0:
 		cli.Printf(w, "This cluster has not erased anything since it was formed or restored.\n")
@@ -170,7 +173,7 @@ func (o eraseOptions) draw(w io.Writer, p cli.Painter, out erasureJSON) {
 		cli.Printf(w, "%s: there is no such instance; if one was deleted or pruned, its traces are erased\n", id)
 	}
 	if o.filter.Where != "" {
-		cli.Printf(w, "--where does not find instances that were deleted or pruned: to erase their identifiers, give them as IDs\n")
+		cli.Printf(w, "the reports of deleted and pruned instances lose their values of metadata and data; to erase their identifiers too, give them as IDs\n")
 	}
 	cli.Printf(w, "\n")
 	table := cli.NewTable("NODE", "ID", "FILES")

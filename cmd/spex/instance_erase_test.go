@@ -23,7 +23,7 @@ func (erasingCluster) EraseInstances(_ context.Context, req *spexv1.EraseInstanc
 	if req.GetDryRun() {
 		return &spexv1.EraseInstancesResponse{Matched: 3}, nil
 	}
-	resp := &spexv1.EraseInstancesResponse{Erasure: 7, Matched: 2, Absent: req.GetIds()}
+	resp := &spexv1.EraseInstancesResponse{Erasure: 7, Matched: 2, Absent: req.GetIds(), ErasesEnded: req.GetWhere() != "" && req.GetNamespace() != "older"}
 	if req.GetNamespace() == "leaderless" {
 		resp.Failures = []*spexv1.ShardFailure{{Shard: 1}}
 	}
@@ -53,6 +53,7 @@ func TestEraseSucceedsOnlyWhenAllNodesAreDone(t *testing.T) {
 		{"--where true", "found 3 instances; nothing is erased", cli.ExitOK},
 		{"--where true --yes", `erased 2 instances in the namespace "default"`, cli.ExitOK},
 		{"--where true --yes --namespace leaderless", "1 shard could not be searched", cli.ExitFailed},
+		{"--where true --yes --namespace older", "leaves the values of deleted and pruned instances", cli.ExitFailed},
 		{"o-1 --namespace down", "it is down", cli.ExitNo},
 		{"o-1 --namespace busy --within 1ms", "it is busy", cli.ExitNo},
 		{"--status --namespace busy", "it is busy", cli.ExitNo},

@@ -11,7 +11,7 @@ import (
 )
 
 // Newest is the highest level that this build knows.
-const Newest = 8
+const Newest = 9
 
 // Released is the level of the newest release.
 const Released = 8
@@ -76,6 +76,13 @@ const (
 	Zones = 8
 	// Upgrades: the audit log records that a level has begun.
 	Upgrades = 8
+)
+
+// Level 9 is not released yet.
+const (
+	// EraseEnded: an erasure by an expression removes the values that deleted and pruned instances have left. And the chunks in
+	// which a backup was restored do not outlast an erasure.
+	EraseEnded = 9
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -273,6 +273,55 @@ func TestErasureAfterSplit(t *testing.T) {
 	})
 }
 
+// An expression cannot select an instance that is gone, and reaches its values all the same.
+func TestErasureByMetadataReachesEndedInstances(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const voucher = `name: voucher
+model: specification
+on_error: {rule: accept}
+transitions: [[issued, redeem, redeemed]]
+prune_timeout: 5s
+prunable_states: terminal
+data: {holder: text}
+rules: [{name: by-holder, action: redeem, require: data.holder == meta.holder}]
+`
+		hook := receiver{status: http.StatusServiceUnavailable}
+		c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 2, Configure: hook.configure})
+		cl := c.Client()
+		if _, err := cl.ApplyYAML(testContext(t), "voucher.yaml", []byte(voucher)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second) // the sender begins with what happens from now on
+		mustInit(t, cl, "voucher", "v-1", client.WithMeta(map[string]string{"holder": "zelda"}))
+		if _, err := cl.Transition(testContext(t), "v-1", "redeem", "redeemed", client.WithData(map[string]string{"holder": "zelda's brother"})); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(11 * time.Second) // for the prune, and the note of the sender
+		deviations := func() string {
+			list, err := cl.Deviations(testContext(t), "voucher", 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return list.String()
+		}
+		if _, err := cl.Get(testContext(t), "v-1"); !errors.Is(err, client.ErrInstanceNotFound) || !strings.Contains(deviations(), "zelda") {
+			t.Fatalf("before the erasure: %v, %s", err, deviations())
+		}
+
+		erase(t, cl, client.EraseFilter{Where: `has(meta.holder) && meta.holder == "zelda"`}, 0, 0)
+		awaitErased(t, cl)
+		if got := deviations(); strings.Contains(got, "zelda") || !strings.Contains(got, "v-1") {
+			t.Errorf("the deviations must name the instance, without its values: %s", got)
+		}
+		hook.answer(0)
+		Eventually(t, "the message that waited", func() bool { return len(hook.received()) > 0 })
+		saved, _ := takeBackup(t, cl)
+		if files := append(filesWith(t, c.dirs[0], "zelda"), filesWith(t, string(saved), "zelda")...); files != nil || strings.Contains(fmt.Sprint(hook.received()), "zelda") {
+			t.Errorf("after the erasure, the value is in %v, and the messages are %v", files, hook.received())
+		}
+	})
+}
+
 // TestErasureAfterRestore erases several pages from a cluster whose deviations are on other shards than their instances.
 func TestErasureAfterRestore(t *testing.T) {
 	long.Only(t)

@@ -27,7 +27,8 @@ type EraseInstancesRequest struct {
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Up to 200 identifiers, also of instances that were deleted or pruned.
 	Ids []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
-	// As in ListInstancesRequest. It selects among the instances that exist.
+	// As in ListInstancesRequest. It selects among the instances that exist. Those that were deleted or pruned have no metadata to
+	// select by, so the last page removes the values of metadata and data that any of them has left. It needs feature level 9.
 	Where string `protobuf:"bytes,3,opt,name=where,proto3" json:"where,omitempty"`
 	// Count what matches, and erase nothing.
 	DryRun        bool   `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -118,8 +119,11 @@ type EraseInstancesResponse struct {
 	// As in ListInstancesResponse.
 	Unevaluated      uint64 `protobuf:"varint,6,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`
 	UnevaluatedError string `protobuf:"bytes,7,opt,name=unevaluated_error,json=unevaluatedError,proto3" json:"unevaluated_error,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The erasure also removes the values that deleted and pruned instances have left. Set on the last page of an erasure by where,
+	// except by a server of an earlier release, which leaves these values.
+	ErasesEnded   bool `protobuf:"varint,8,opt,name=erases_ended,json=erasesEnded,proto3" json:"erases_ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EraseInstancesResponse) Reset() {
@@ -199,6 +203,13 @@ func (x *EraseInstancesResponse) GetUnevaluatedError() string {
 		return x.UnevaluatedError
 	}
 	return ""
+}
+
+func (x *EraseInstancesResponse) GetErasesEnded() bool {
+	if x != nil {
+		return x.ErasesEnded
+	}
+	return false
 }
 
 type GetErasureRequest struct {
@@ -416,7 +427,7 @@ const file_spex_v1_erasure_proto_rawDesc = "" +
 	"\x05where\x18\x03 \x01(\tR\x05where\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"\x8e\x02\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\"\xb1\x02\n" +
 	"\x16EraseInstancesResponse\x12\x18\n" +
 	"\aerasure\x18\x01 \x01(\x04R\aerasure\x12\x18\n" +
 	"\amatched\x18\x02 \x01(\x04R\amatched\x12\x16\n" +
@@ -424,7 +435,8 @@ const file_spex_v1_erasure_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\x121\n" +
 	"\bfailures\x18\x05 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12 \n" +
 	"\vunevaluated\x18\x06 \x01(\x04R\vunevaluated\x12+\n" +
-	"\x11unevaluated_error\x18\a \x01(\tR\x10unevaluatedError\"K\n" +
+	"\x11unevaluated_error\x18\a \x01(\tR\x10unevaluatedError\x12!\n" +
+	"\ferases_ended\x18\b \x01(\bR\verasesEnded\"K\n" +
 	"\x11GetErasureRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x18\n" +
 	"\aerasure\x18\x02 \x01(\x04R\aerasure\"\x95\x01\n" +

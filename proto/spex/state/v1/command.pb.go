@@ -5800,9 +5800,11 @@ func (x *Note) GetErasure() uint64 {
 type Erasure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The catalog assigns it. Later erasures have higher numbers.
-	Number        uint64            `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Namespace     string            `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Instances     []*ErasedInstance `protobuf:"bytes,3,rep,name=instances,proto3" json:"instances,omitempty"`
+	Number    uint64            `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Namespace string            `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Instances []*ErasedInstance `protobuf:"bytes,3,rep,name=instances,proto3" json:"instances,omitempty"`
+	// Also removes the values of metadata and data that are left of all instances of the namespace that have ended.
+	Ended         bool `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5856,6 +5858,13 @@ func (x *Erasure) GetInstances() []*ErasedInstance {
 		return x.Instances
 	}
 	return nil
+}
+
+func (x *Erasure) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
 }
 
 type ErasedInstance struct {
@@ -6511,11 +6520,12 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04Note\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x19\n" +
-	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\"|\n" +
+	"\aerasure\x18\x90\x03 \x01(\x04R\aerasure\"\x92\x01\n" +
 	"\aErasure\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12;\n" +
-	"\tinstances\x18\x03 \x03(\v2\x1d.spex.state.v1.ErasedInstanceR\tinstances\"B\n" +
+	"\tinstances\x18\x03 \x03(\v2\x1d.spex.state.v1.ErasedInstanceR\tinstances\x12\x14\n" +
+	"\x05ended\x18\x04 \x01(\bR\x05ended\"B\n" +
 	"\x0eErasedInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"#\n" +
