@@ -1,20 +1,18 @@
 package api
 
 import (
-	"cmp"
-	"maps"
 	"slices"
-	"strings"
 
+	"github.com/spexio/spex/internal/statecount"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
 const (
 	// DefaultStateCounts is the limit of CountInstances when the request gives none.
-	DefaultStateCounts = 1000
+	DefaultStateCounts = statecount.Default
 	// MaxStateCounts bounds the states in one response of CountInstances.
-	MaxStateCounts = 10_000
+	MaxStateCounts = statecount.Max
 )
 
 // CheckCount checks a CountInstances request in the same way as CheckInit.
@@ -48,32 +46,15 @@ func (r *Reader) Count(req *spexv1.CountInstancesRequest, info *spexv1.ReadInfo)
 
 // MergeCounts adds up the counts of shards, and keeps the limit fullest states. It changes the counts that it is given.
 func MergeCounts(shards []*spexv1.CountInstancesResponse, limit int) *spexv1.CountInstancesResponse {
-	type key struct {
-		spec, state string
-		version     uint64
-		other       bool
-	}
-	resp, sums := &spexv1.CountInstancesResponse{}, map[key]*spexv1.StateCount{}
+	var sum statecount.Sum
+	var reads []*spexv1.ReadInfo
 	for _, shard := range shards {
-		resp.Reads = append(resp.Reads, shard.GetReads()...)
+		reads = append(reads, shard.GetReads()...)
 		for _, c := range shard.GetStates() {
-			resp.Instances += c.Instances
-			resp.OffModel += c.OffModel
-			resp.Overdue += c.Overdue
-			k := key{c.Spec, c.State, c.SpecVersion, c.Other}
-			if sum := sums[k]; sum != nil {
-				c.Instances += sum.Instances
-				c.OffModel += sum.OffModel
-				c.Overdue += sum.Overdue
-			}
-			sums[k] = c
+			sum.Add(c)
 		}
 	}
-	resp.States = slices.SortedFunc(maps.Values(sums), func(a, b *spexv1.StateCount) int {
-		return cmp.Or(cmp.Compare(b.Instances, a.Instances), strings.Compare(a.Spec, b.Spec), cmp.Compare(b.SpecVersion, a.SpecVersion), strings.Compare(a.State, b.State))
-	})
-	if len(resp.States) > limit {
-		resp.States, resp.Truncated = resp.States[:limit], true
-	}
+	resp := sum.Fullest(limit)
+	resp.Reads = reads
 	return resp
 }

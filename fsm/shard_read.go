@@ -24,6 +24,8 @@ type InstanceView struct {
 	OffModel    bool
 	Adopted     bool
 	Awaiting    uint32
+	// EventTime is that of the last step, zero if it has none.
+	EventTime time.Time
 	// FirstKept is the lowest sequence number in the history.
 	FirstKept uint64
 	// Deadline is the time by which the next step must arrive, zero if there is no deadline. TimedOut is set
@@ -66,6 +68,9 @@ func (s *Shard) viewOf(r *record) *InstanceView {
 		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)
 	}
 	v.UpdatedAt = time.Unix(0, in.updatedAt())
+	if in.history.has(in.seq) {
+		v.EventTime = eventTime(in.history.at(in.seq).eventTime)
+	}
 	v.Meta = in.metaMap()
 	return v
 }

@@ -14,6 +14,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/interpreter"
+
+	"github.com/spexio/spex/internal/feature"
 )
 
 // Limits of an expression.
@@ -43,8 +45,13 @@ type Instance struct {
 	Created     time.Time
 	Updated     time.Time
 	// Age is the time since the last step, never below 0.
-	Age      time.Duration
-	OffModel bool
+	Age time.Duration
+	// EventTime is when the last step happened, and EventAge the time since then, never below 0. Without HasEventTime they are
+	// Updated and Age.
+	EventTime    time.Time
+	EventAge     time.Duration
+	HasEventTime bool
+	OffModel     bool
 	// Awaiting is the number of steps without a verdict.
 	Awaiting uint32
 	// Held is the number of steps that wait for the steps that they follow from.
@@ -85,6 +92,9 @@ var variables = []variable{
 	{"created", cel.TimestampType, func(i *Instance) ref.Val { return types.Timestamp{Time: i.Created} }},
 	{"updated", cel.TimestampType, func(i *Instance) ref.Val { return types.Timestamp{Time: i.Updated} }},
 	{"age", cel.DurationType, func(i *Instance) ref.Val { return types.Duration{Duration: i.Age} }},
+	{"event_time", cel.TimestampType, func(i *Instance) ref.Val { return types.Timestamp{Time: i.EventTime} }},
+	{"event_age", cel.DurationType, func(i *Instance) ref.Val { return types.Duration{Duration: i.EventAge} }},
+	{"has_event_time", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.HasEventTime) }},
 	{"conformance", cel.StringType, func(i *Instance) ref.Val { return types.String(i.Conformance) }},
 	{"timed_out", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.TimedOut) }},
 	{"overdue", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.Overdue) }},
@@ -96,6 +106,11 @@ var variables = []variable{
 	{"awaiting", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Awaiting) }},
 	{"held", cel.IntType, func(i *Instance) ref.Val { return types.Int(i.Held) }},
 	{"terminal", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.Terminal) }},
+}
+
+// levels has the feature level from which all nodes know a name. The other names are older.
+var levels = map[string]uint32{
+	"event_time": feature.SelectByEventTime, "event_age": feature.SelectByEventTime, "has_event_time": feature.SelectByEventTime,
 }
 
 func listOf(names []string) ref.Val { return types.NewStringList(types.DefaultTypeAdapter, names) }
@@ -114,6 +129,8 @@ type Expression struct {
 	source  string
 	program cel.Program
 	needs   needs
+	// newest is the name with the highest feature level, if the expression has one of levels.
+	newest string
 }
 
 // environment is created once, since that takes milliseconds. It is immutable.
@@ -168,8 +185,20 @@ func Compile(source string) (*Expression, error) {
 		// as 1/0.
 		return nil, &Error{Line: 1, Column: 1, Problem: err.Error()}
 	}
-	return &Expression{source: source, program: program, needs: needsOf(native.Expr())}, nil
+	return &Expression{source: source, program: program, needs: needsOf(native.Expr()), newest: newestName(native.Expr())}, nil
 }
+
+func newestName(tree celast.Expr) (name string) {
+	celast.PreOrderVisit(tree, celast.NewExprVisitor(func(e celast.Expr) {
+		if levels[e.AsIdent()] > levels[name] {
+			name = e.AsIdent()
+		}
+	}))
+	return name
+}
+
+// Level returns the feature level from which all nodes can evaluate the expression, and a name that needs it. The level is 0 if any will do.
+func (e *Expression) Level() (level uint32, name string) { return levels[e.newest], e.newest }
 
 // position returns where a part of the expression begins, counted from 1.
 func position(tree *celast.AST, id int64) (line, column int) {

@@ -139,13 +139,7 @@ func (s *Selection) matches(c fsm.Candidate, now time.Time, page *Page) (ok bool
 	if s.Where == nil {
 		return true, 1, nil
 	}
-	broken, overdue, unchecked := c.Rules()
-	ok, cost, err = s.Where.Match(&Instance{
-		ID: c.Key.ID, Spec: c.Spec.Name, SpecVersion: c.Spec.Version, State: c.State, Seq: c.Seq, Meta: c.Meta,
-		Created: c.CreatedAt, Updated: c.UpdatedAt, Age: age, OffModel: c.OffModel, Awaiting: c.Awaiting, Held: len(c.Held), Terminal: c.Terminal,
-		Conformance: c.Conformance, TimedOut: c.TimedOut, Lost: len(c.Lost),
-		BrokenRules: broken, OverdueRules: overdue, UncheckedRules: unchecked, Overdue: c.Overdue(),
-	})
+	ok, cost, err = s.Where.Match(InstanceOf(c, now))
 	switch {
 	case errors.Is(err, ErrCost):
 		return false, cost, err
@@ -156,4 +150,21 @@ func (s *Selection) matches(c fsm.Candidate, now time.Time, page *Page) (ok bool
 		return false, cost, nil
 	}
 	return ok, cost, nil
+}
+
+// InstanceOf returns what an expression sees of an instance at a time.
+func InstanceOf(c fsm.Candidate, now time.Time) *Instance {
+	broken, overdue, unchecked := c.Rules()
+	happened := c.EventTime
+	if happened.IsZero() {
+		happened = c.UpdatedAt
+	}
+	return &Instance{
+		ID: c.Key.ID, Spec: c.Spec.Name, SpecVersion: c.Spec.Version, State: c.State, Seq: c.Seq, Meta: c.Meta,
+		Created: c.CreatedAt, Updated: c.UpdatedAt, Age: max(0, now.Sub(c.UpdatedAt)),
+		EventTime: happened, EventAge: max(0, now.Sub(happened)), HasEventTime: !c.EventTime.IsZero(),
+		OffModel: c.OffModel, Awaiting: c.Awaiting, Held: len(c.Held), Terminal: c.Terminal,
+		Conformance: c.Conformance, TimedOut: c.TimedOut, Lost: len(c.Lost),
+		BrokenRules: broken, OverdueRules: overdue, UncheckedRules: unchecked, Overdue: c.Overdue(),
+	}
 }

@@ -19,6 +19,8 @@ type instanceCountsJSON struct {
 	Overdue   uint64           `json:"overdue"`   // how many of them are overdue now
 	States    []stateCountJSON `json:"states"`    // the states that have instances, the fullest first
 	Truncated bool             `json:"truncated"` // more states have instances than `--limit` allows
+
+	Unevaluated uint64 `json:"unevaluated,omitempty"` // the instances for which `--where` has no value; absent without any
 }
 
 // stateCountJSON counts the instances of one version of a specification in one state.
@@ -37,18 +39,24 @@ func newInstanceCountCommand(a *cli.App) *cobra.Command {
 		Use:   "count",
 		Short: "Show how many instances are in each state",
 		Long: `Show how many instances are in each state, the fullest first, and how many of them have
-left their model or are overdue. The cluster keeps these numbers: it reads no instance.`,
+left their model or are overdue. The cluster keeps these numbers: it reads no instance.
+With --where, the command reads the instances that match, as 'spex instance list' does.`,
 		Example: `  spex instance count
-  spex instance count --spec order -o json`,
+  spex instance count --spec order -o json
+  spex instance count --where 'event_age > duration("2160h")'`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
 				counts, err := c.Count(cmd.Context(), filter)
 				var partial *client.PartialError
-				if err != nil && !errors.As(err, &partial) {
+				var unevaluated *client.UnevaluatedError
+				if known := errors.As(err, &unevaluated); !errors.As(err, &partial) && !known && err != nil {
 					return err
 				}
 				out := instanceCountsToJSON(a.Namespace(), counts)
+				if noteUnevaluated(a, unevaluated); unevaluated != nil {
+					out.Unevaluated = unevaluated.Count
+				}
 				if out.Instances == 0 {
 					warnUnknownSpec(cmd.Context(), a, c, filter.Spec)
 				}
@@ -63,6 +71,7 @@ left their model or are overdue. The cluster keeps these numbers: it reads no in
 		},
 	}
 	cmd.Flags().StringVar(&filter.Spec, "spec", "", "only instances of this specification")
+	cmd.Flags().StringVar(&filter.Where, "where", "", "only instances for which this CEL `expression` is true")
 	cmd.Flags().Uint32Var(&filter.Limit, "limit", 1000, "at most this many states, up to 10000")
 	return cmd
 }

@@ -83,6 +83,12 @@ const (
 	// EraseEnded: an erasure by an expression removes the values that deleted and pruned instances have left. And the chunks in
 	// which a backup was restored do not outlast an erasure.
 	EraseEnded = 9
+	// MigrateFinished: a migration moves a finished instance if the new version has another retention.
+	MigrateFinished = 9
+	// MigrateWhere: all nodes know that an expression can limit a migration.
+	MigrateWhere = 9
+	// SelectByEventTime: all nodes know event_time, event_age and has_event_time in the expressions that select instances.
+	SelectByEventTime = 9
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

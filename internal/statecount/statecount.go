@@ -1,0 +1,54 @@
+// Package statecount adds up how many instances are in each state: for servers from the counts of shards, and for clients from a list.
+package statecount
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Default is how many states a response has when the request gives no limit, and Max the highest limit.
+const Default, Max = 1000, 10_000
+
+// Sum adds up counts. The zero value is ready, for one goroutine.
+type Sum struct{ states map[key]*spexv1.StateCount }
+
+type key struct {
+	spec, state string
+	version     uint64
+	other       bool
+}
+
+// Add adds a count, and takes it over.
+func (s *Sum) Add(c *spexv1.StateCount) {
+	if s.states == nil {
+		s.states = map[key]*spexv1.StateCount{}
+	}
+	k := key{c.Spec, c.State, c.SpecVersion, c.Other}
+	if old := s.states[k]; old != nil {
+		c.Instances += old.Instances
+		c.OffModel += old.OffModel
+		c.Overdue += old.Overdue
+	}
+	s.states[k] = c
+}
+
+// Fullest returns the totals, and up to limit states, the fullest first.
+func (s *Sum) Fullest(limit int) *spexv1.CountInstancesResponse {
+	resp := &spexv1.CountInstancesResponse{}
+	resp.States = slices.SortedFunc(maps.Values(s.states), func(a, b *spexv1.StateCount) int {
+		return cmp.Or(cmp.Compare(b.Instances, a.Instances), strings.Compare(a.Spec, b.Spec), cmp.Compare(b.SpecVersion, a.SpecVersion), strings.Compare(a.State, b.State))
+	})
+	for _, c := range resp.States {
+		resp.Instances += c.Instances
+		resp.OffModel += c.OffModel
+		resp.Overdue += c.Overdue
+	}
+	if len(resp.States) > limit {
+		resp.States, resp.Truncated = resp.States[:limit], true
+	}
+	return resp
+}
