@@ -35,6 +35,7 @@ func CheckMigrate(r *spexv1.MigrateInstancesRequest) error {
 	var c checks
 	c.add(CheckNamed(&r.Namespace, "spec", r.Spec))
 	c.add(checkKnown("the request", r)) // a later field may narrow the selection
+	c.where(r.Where)
 	c.pageToken(r.PageToken)
 	return c.err
 }

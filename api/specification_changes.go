@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/migration"
 	"github.com/spexio/spex/internal/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -69,6 +70,7 @@ func settingsInWords(s *spec.Specification) map[string]string {
 	if s.TransitionTimeout > 0 {
 		out["transition_timeout"] = spec.FormatDuration(s.TransitionTimeout)
 	}
+	out["prune_timeout"] = migration.Retention(s.Proto())
 	if s.RulePolicy == typesv1.ErrorAction_ERROR_ACTION_ACCEPT {
 		out["on_error.rule"] = "accept"
 	}

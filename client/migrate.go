@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spexio/spex/internal/changesum"
@@ -45,18 +46,59 @@ func (c *Client) TrySpecification(ctx context.Context, s *typesv1.Specification,
 	}
 }
 
-// MigrateInstances moves the running instances of a specification to its newest version, where their state exists. It needs the role
-// owner. Programs may send steps meanwhile.
+// Migrator moves instances to the newest version of their specification. A *Client is one, and so is the Manager of local.Open.
+type Migrator interface {
+	// MigrateInstances moves all instances that can move; see Client.MigrateInstances.
+	MigrateInstances(ctx context.Context, name string) (*spexv1.MigrateInstancesResponse, error)
+	// MigrateMatching moves those that an expression selects; see Client.MigrateMatching.
+	MigrateMatching(ctx context.Context, name, where string) (*spexv1.MigrateInstancesResponse, error)
+}
+
+var _, _ Migrator = (*Client)(nil), (*inProcess)(nil)
+
+// MigrateInstances moves the running instances of a specification to its newest version, where their state exists. Finished instances
+// move if that version has another retention, from feature level 9 on. It needs the role owner. Programs may send steps meanwhile.
 //
 // The result is the sum of all pages, also after an error, and the call may be repeated. When shards did not respond, the error is a
 // *PartialError.
 func (c *Client) MigrateInstances(ctx context.Context, name string) (*spexv1.MigrateInstancesResponse, error) {
-	for sum := new(spexv1.MigrateInstancesResponse); ; {
-		req := &spexv1.MigrateInstancesRequest{Namespace: c.opts.Namespace, Spec: name, SpecVersion: sum.SpecVersion, PageToken: sum.NextPageToken}
-		page, err := unary(ctx, c, call{name: "MigrateInstances", write: true}, req,
+	return c.MigrateMatching(ctx, name, "")
+}
+
+// MigrateMatching is like MigrateInstances, for the instances that where selects; see ListFilter. The result counts the others among those
+// that stayed. An empty where selects all, and any other needs feature level 9.
+func (c *Client) MigrateMatching(ctx context.Context, name, where string) (*spexv1.MigrateInstancesResponse, error) {
+	return migrate(c.opts.Namespace, name, where, func(req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
+		return unary(ctx, c, call{name: "MigrateInstances", write: true}, req,
 			func(ep *endpoint) rpc[spexv1.MigrateInstancesRequest, spexv1.MigrateInstancesResponse] {
 				return spexv1.NewMigrationServiceClient(ep.conn).MigrateInstances
 			})
+	})
+}
+
+// migratingEngine is an optional part of an Engine.
+type migratingEngine interface {
+	MigrateInstances(ctx context.Context, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error)
+}
+
+func (m *inProcess) MigrateInstances(ctx context.Context, name string) (*spexv1.MigrateInstancesResponse, error) {
+	return m.MigrateMatching(ctx, name, "")
+}
+
+func (m *inProcess) MigrateMatching(ctx context.Context, name, where string) (*spexv1.MigrateInstancesResponse, error) {
+	return migrate(m.opts.Namespace, name, where, func(req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
+		engine, ok := m.engine.(migratingEngine)
+		if !ok {
+			return nil, fmt.Errorf("client: the engine %T has no method MigrateInstances: %w", m.engine, errors.ErrUnsupported)
+		}
+		return callEngine(ctx, m, engine.MigrateInstances, req)
+	})
+}
+
+// migrate adds up the pages of a migration, for every manager.
+func migrate(namespace, name, where string, ask func(*spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error)) (*spexv1.MigrateInstancesResponse, error) {
+	for sum := new(spexv1.MigrateInstancesResponse); ; {
+		page, err := ask(&spexv1.MigrateInstancesRequest{Namespace: namespace, Spec: name, SpecVersion: sum.SpecVersion, Where: where, PageToken: sum.NextPageToken})
 		if err != nil {
 			return sum, err
 		}

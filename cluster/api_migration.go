@@ -8,19 +8,30 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/callctx"
 	"github.com/spexio/spex/internal/changesum"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/migration"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// MigrateInstances goes through the shards in order, and moves running instances to the newest version of their specification. It
+// MigrateInstances goes through the shards in order, and moves instances to the newest version of their specification. It
 // returns when it has finished all shards, or has done enough for one call.
 func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
 	to, err := n.migrationTarget(ctx, req)
 	if err != nil {
 		return nil, err
 	}
+	if req.GetWhere() != "" {
+		if err := n.catalog.checkWhere(ctx, &n.queries, req.GetWhere()); err != nil {
+			return nil, err
+		}
+		if err := n.catalog.needLevel(ctx, feature.MigrateWhere, "a migration by an expression"); err != nil {
+			return nil, err
+		}
+	}
+	// A node of an earlier release calls an instance finished even if its retention differs.
+	doubt := n.catalog.machine.Cluster().FeatureLevel < feature.MigrateFinished && migration.RetentionDiffers(n.catalog.machine, to)
 	if req.GetPageToken() == "" {
 		if _, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_BeginMigration{BeginMigration: to.Proto()}}); err != nil {
 			return nil, err
@@ -28,11 +39,16 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 	}
 	resp := &spexv1.MigrateInstancesResponse{SpecVersion: to.Version}
 	request := func(after string) *peerv1.ForwardRequest {
-		page := &spexv1.MigrateInstancesRequest{Namespace: to.Namespace, Spec: to.Name, SpecVersion: to.Version, PageToken: after}
+		page := &spexv1.MigrateInstancesRequest{Namespace: to.Namespace, Spec: to.Name, SpecVersion: to.Version, PageToken: after, Where: req.GetWhere()}
 		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Migrate{Migrate: page}}
 	}
 	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), request, func(got *peerv1.ForwardResponse) (string, bool) {
 		if page := got.GetMigrate(); page != nil {
+			for _, s := range page.GetStayed() {
+				if doubt && s.GetReason() == migration.Finished {
+					s.Reason = migration.FeatureLevel
+				}
+			}
 			changesum.Migration(resp, page)
 		}
 		return got.GetMigrate().GetNextPageToken(), false
@@ -49,16 +65,7 @@ func (n *Node) migrationTarget(ctx context.Context, req *spexv1.MigrateInstances
 	if err := n.catalog.needLevel(ctx, fsm.LevelRules, "a migration"); err != nil {
 		return fsm.SpecKey{}, err
 	}
-	v, ok := n.catalog.machine.Spec(req.GetNamespace(), req.GetSpec(), 0)
-	switch want := req.GetSpecVersion(); {
-	case !ok:
-		return v.Key, fsm.NoSpec(req.GetNamespace(), req.GetSpec(), 0)
-	case want != 0 && want != v.Key.Version:
-		return v.Key, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the newest version of %q is %d, not %d: begin the migration again", v.Key.Name, v.Key.Version, want)
-	case v.Model.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT:
-		return v.Key, fsm.Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", v.Key.Version, v.Key.Name)
-	}
-	return v.Key, nil
+	return migration.Target(n.catalog.machine, req)
 }
 
 // walkShards requests one page of a shard after the other, from a page token on, until add has enough or time gets short. It leaves a
@@ -99,11 +106,13 @@ func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv
 	if _, err := r.catchUp(ctx, to); err != nil {
 		return nil, err
 	}
-	plan, cmd, next, err := r.machine.PlanMigration(to, r.node.catalog.machine.FirstVersion(to), req.GetPageToken())
+	planner := migration.Planner{Catalog: r.node.catalog.machine, Shard: r.machine, Queries: &r.node.queries, Now: r.node.cfg.Now()}
+	page, err := planner.Plan(to, req.GetWhere(), req.GetPageToken())
 	if err != nil {
 		return nil, err
 	}
 	var done []fsm.Move
+	cmd := page.Command
 	if cmd != nil {
 		// If the version is still the newest, the plan has no instance of a newer one.
 		if _, err := r.node.migrationTarget(ctx, req); err != nil {
@@ -119,44 +128,10 @@ func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv
 		}
 		done, splits = applied.value.([]fsm.Move), splitsBefore(r.machine.Splits(), applied.index)
 	}
-	return &peerv1.ForwardResponse{Splits: splits, Response: &peerv1.ForwardResponse_Migrate{Migrate: migratedPage(to, plan, done, next, splits)}}, nil
+	return &peerv1.ForwardResponse{Splits: splits, Response: &peerv1.ForwardResponse_Migrate{Migrate: page.Count(done, splits)}}, nil
 }
 
 // splitsBefore returns the splits that had taken effect when the entry with an index was applied.
 func splitsBefore(splits []*statev1.Split, index uint64) []*statev1.Split {
 	return slices.DeleteFunc(slices.Clone(splits), func(s *statev1.Split) bool { return s.GetIndex() >= index })
-}
-
-// migratedPage counts the instances of a plan, up to the first that the shard had no time for. It leaves out those that one of the
-// splits has taken away since the plan: their new shard counts them.
-func migratedPage(to fsm.SpecKey, plan, done []fsm.Move, next string, splits []*statev1.Split) *spexv1.MigrateInstancesResponse {
-	resp := &spexv1.MigrateInstancesResponse{NextPageToken: next}
-	for i, m := range plan {
-		if m.Stays == "" && m.From != to.Version {
-			if len(done) == 0 {
-				resp.NextPageToken = plan[i-1].ID
-				break
-			}
-			m, done = done[0], done[1:]
-		}
-		switch key := (fsm.Key{Namespace: to.Namespace, ID: m.ID}); {
-		case slices.ContainsFunc(splits, func(s *statev1.Split) bool { return fsm.ChildSlots(s).Owns(key) }):
-		case m.Stays != "":
-			changesum.Stayed(resp, &spexv1.StayedInstances{Reason: m.Stays, State: m.State, Instances: 1, Examples: []string{m.ID}})
-		case m.From == to.Version:
-			resp.Current++
-		default:
-			resp.Moved++
-			resp.Unchecked += oneIf(m.Unchecked)
-			resp.Overdue += oneIf(m.Overdue)
-		}
-	}
-	return resp
-}
-
-func oneIf(set bool) uint64 {
-	if set {
-		return 1
-	}
-	return 0
 }

@@ -90,7 +90,7 @@ func trialJudge(cluster fsm.Cluster) func(*fsm.Shard, fsm.Case) (*typesv1.Judgem
 func triedPage(t fsm.Tried) *spexv1.TrySpecificationResponse {
 	page := &spexv1.TrySpecificationResponse{
 		Instances: 1, Steps: uint64(t.Steps), UndecidedSteps: uint64(t.Undecided), CutHistories: oneIf(t.Cut), StrandedInstances: oneIf(t.Stranded),
-		ChangedSteps: map[string]uint64{},
+		ExpiredInstances: oneIf(t.Expired), ExpiryExamined: oneIf(t.ExpiryKnown), ChangedSteps: map[string]uint64{},
 	}
 	last := map[string]uint64{}
 	for _, d := range t.Differences {
@@ -103,4 +103,11 @@ func triedPage(t fsm.Tried) *spexv1.TrySpecificationResponse {
 		page.Changes = append(page.Changes, c)
 	}
 	return page
+}
+
+func oneIf(set bool) uint64 {
+	if set {
+		return 1
+	}
+	return 0
 }

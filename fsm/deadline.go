@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"maps"
 	"math"
 	"time"
 
@@ -68,6 +69,23 @@ func (r *instanceRules) mayPrune(state string) bool {
 		return r.listed[state]
 	}
 	return false
+}
+
+// pruneIn returns the prune timeout in a state, 0 for never. Like mayPrune, it does not check whether the state is terminal.
+func (r *instanceRules) pruneIn(state string) int64 {
+	if r.mayPrune(state) {
+		return r.prune
+	}
+	return 0
+}
+
+// prunesLike reports whether two versions have the same retention.
+func (r *instanceRules) prunesLike(o *instanceRules) bool {
+	return !r.prunes() && !o.prunes() || r.prune == o.prune && r.prunable == o.prunable && maps.Equal(r.listed, o.listed)
+}
+
+func (r *instanceRules) prunes() bool {
+	return r.prune > 0 && r.prunable != typesv1.PrunableStates_KIND_UNSPECIFIED && r.prunable != typesv1.PrunableStates_KIND_NONE
 }
 
 // counts reports whether the deadlines of instances in the state count now: the shard acts only on deadlines that

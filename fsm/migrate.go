@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -29,6 +30,7 @@ const (
 	staysNoState  = "no_state"
 	staysBusy     = "busy"
 	staysDeleted  = "deleted"
+	staysLevel    = "feature_level"
 )
 
 // Move is what a migration does with an instance.
@@ -40,6 +42,8 @@ type Move struct {
 	Stays, State string
 	// Unchecked is set if a rule could not be rebuilt, Overdue if a new deadline has passed.
 	Unchecked, Overdue bool
+	// Expired is set if the instance is past its new prune timeout, PruneBlocked if its state is prunable and it has no such deadline.
+	Expired, PruneBlocked bool
 }
 
 // PlanMigration lists instances of a specification after an identifier, with why they cannot move to the version to. The command
@@ -101,19 +105,25 @@ func (p *specState) hasState(state string) bool {
 }
 
 // stays returns the fields Stays and State of a Move. Held steps and those without a verdict were acknowledged under the old
-// version, and the new one might refuse them.
+// version, and the new one might refuse them. It disregards the feature level: that of an idle shard is behind that of its next entry.
 func (s *Shard) stays(rec *record, to *specState) (why, state string) {
 	in := rec.live
-	_, expects := rules.Next(in.rules)
+	from := s.spec(in.spec).rules
 	switch {
 	case in.awaiting > 0 || s.heldBy(rec.key) != nil:
 		return staysBusy, ""
-	case !expects && s.endingOf(s.spec(in.spec), in.state) == finished && (!to.hasState(in.state) || s.endingOf(to, in.state) == finished):
+	case s.over(in, to) && (from.prunesLike(to.rules) || !to.hasState(in.state) && from.pruneIn(in.state) == to.rules.pruneIn(in.state)):
 		return staysFinished, ""
 	case !to.hasState(in.state):
 		return staysNoState, in.state
 	}
 	return "", ""
+}
+
+// over reports whether neither its own version nor another one expects a further step of an instance.
+func (s *Shard) over(in *instance, to *specState) bool {
+	_, expects := rules.Next(in.rules)
+	return !expects && s.endingOf(s.spec(in.spec), in.state) == finished && (!to.hasState(in.state) || s.endingOf(to, in.state) == finished)
 }
 
 // applyMigrate returns a Move for each of the first instances of the command. The others need another entry.
@@ -143,8 +153,12 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		case rec == nil || rec.live == nil || rec.spec != SpecKey{key.Namespace, key.Name, m.From}:
 			m.Stays = staysBusy
 		default:
-			if m.Stays, m.State = s.stays(rec, to); m.Stays == "" {
+			if m.Stays, m.State = s.stays(rec, to); m.Stays == "" && s.level < feature.MigrateFinished && s.over(rec.live, to) {
+				m.Stays = staysLevel
+			}
+			if m.Stays == "" {
 				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.spec(rec.spec), to))
+				m.Expired, m.PruneBlocked = s.pruning(s.record(rec.key).live)
 			}
 		}
 		moves = append(moves, m)
@@ -195,6 +209,17 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change) (unche
 	}
 	s.put(next)
 	return m.Unchecked, m.Overdue || in.timedOut > old.timedOut
+}
+
+// pruning returns the fields Expired and PruneBlocked of a Move.
+func (s *Shard) pruning(in *instance) (expired, blocked bool) {
+	p := s.spec(in.spec)
+	if p.rules.pruneIn(in.state) == 0 || p.rules.prunable == typesv1.PrunableStates_KIND_TERMINAL && s.endingOf(p, in.state) < doubtful {
+		return false, false
+	}
+	at, ok := s.deadlineOf(pruneDeadline, in)
+	ok = ok && s.counts(p, pruneDeadline, in.state)
+	return ok && s.now > at, !ok
 }
 
 // sameIdle reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may

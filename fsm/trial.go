@@ -116,7 +116,7 @@ func (t *Trial) Run(s *Shard, after string, limit int, now time.Time, visit func
 func (t *Trial) try(old stored) (Tried, error) {
 	s, h := t.shard, &old.live.history
 	res := Tried{ID: old.key.ID, Steps: h.len(), Undecided: h.len(), Cut: h.first > 1, Stranded: !t.spec.hasState(old.live.state)}
-	if h.len() == 0 {
+	if res.ExpiryKnown = h.len() == 0; h.len() == 0 {
 		return res, nil
 	}
 	rec := t.begin(old)
@@ -158,6 +158,9 @@ func (t *Trial) try(old stored) (Tried, error) {
 		}
 		res.Differences, res.Undecided = refused, 0
 		t.compare(&res, old.view, s.viewOf(rec))
+		in.state = old.live.state // which a migration keeps
+		expired, _ := s.pruning(in)
+		res.Expired, res.ExpiryKnown = expired && !res.Stranded, true
 	}
 	s.records.dropCache()
 	return res, nil

@@ -30,6 +30,8 @@ type Tried struct {
 	Steps, Undecided int
 	// Cut is set if the first steps are not stored, Stranded if the specification lacks the state of the instance.
 	Cut, Stranded bool
+	// Expired is set if the instance would be pruned at once after a migration. ExpiryKnown is unset if the Trial cannot tell.
+	Expired, ExpiryKnown bool
 	// Differences of the same kind are in the order of their steps.
 	Differences []Difference
 }

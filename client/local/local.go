@@ -6,6 +6,8 @@
 // every change is on disk (fsync) before the manager acknowledges it. The next Open
 // continues from there, whether the last process closed the manager or was killed. Only
 // one process at a time can use a directory.
+//
+// The manager is also a client.Migrator.
 package local
 
 import (

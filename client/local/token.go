@@ -17,6 +17,7 @@ const (
 	listToken     = 'l'
 	timeToken     = 't'
 	deletionToken = 'd'
+	moveToken     = 'm'
 )
 
 var tokenSums = crc32.MakeTable(crc32.Castagnoli)

@@ -223,6 +223,8 @@ type specAppliedJSON struct {
 
 	Warnings []string `json:"warnings,omitempty"` // the warnings of `spec lint`, human-readable; absent without any
 	Changes  []string `json:"changes,omitempty"`  // the rules, fields and timeouts that differ from the previous version, human-readable; absent without any
+
+	OtherRetention uint64 `json:"other_retention,omitempty"` // the instances of versions that prune in another way, until `spec migrate`; absent without any
 }
 
 // specJSON is a specification, as in spec get.

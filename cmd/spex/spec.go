@@ -47,11 +47,14 @@ A file that ends in .mmd or .mermaid is a flat Mermaid state diagram: the specif
 named after the file, and every step is checked.
 
 It shows the warnings of 'spex spec lint'. For a new version it shows the transitions, rules
-and timeouts that changed, and which acceptances still hold.
+and timeouts that changed, which acceptances still hold, and how many instances keep another
+prune_timeout or other prunable_states.
 
 --dry-run applies nothing. It judges the stored histories by each file, and shows the steps
-that would be judged differently. The exit status is 1 if one would become forbidden,
-refused or overdue. Running instances keep their version until 'spex spec migrate'.`,
+that would be judged differently, and how many instances would be pruned. The exit status
+is 1 if a step would become forbidden, refused or overdue.
+
+Instances keep their version until 'spex spec migrate'.`,
 		Example: "  spex spec apply order.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -155,6 +158,7 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			AcceptancesDropped: transitionsToJSON(resp.GetAcceptancesDropped()), AcceptancesDroppedCount: resp.GetAcceptancesDroppedCount(),
 			Warnings: compile.Warnings(s), Changes: resp.GetChanges(),
 		})
+		out[i].noteRetention(ctx, a, c, s.Proto())
 	}
 	// The output includes what was applied before a failure: it stays applied.
 	err := a.Emit(out, func(w io.Writer, p cli.Painter) {
@@ -165,6 +169,7 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			}
 			drawAcceptances(w, "still accepted", r.AcceptancesKept, r.AcceptancesKeptCount)
 			drawAcceptances(w, "no longer accepted", r.AcceptancesDropped, r.AcceptancesDroppedCount)
+			r.drawRetention(w)
 		}
 	})
 	return errors.Join(failure, err)

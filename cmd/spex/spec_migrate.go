@@ -11,6 +11,8 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/migration"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -24,36 +26,46 @@ type migrationJSON struct {
 	Unchecked uint64       `json:"unchecked"` // the moved instances with a rule that could not be rebuilt
 	Overdue   uint64       `json:"overdue"`   // the moved instances that are past a new deadline
 	Stayed    []stayedJSON `json:"stayed"`    // the instances that kept another version, the largest group first
+
+	Expired      uint64 `json:"expired"`       // the moved instances that are past the new prune_timeout, and are pruned now
+	PruneBlocked uint64 `json:"prune_blocked"` // the moved instances in a prunable state that are not pruned for now
 }
 
 // stayedJSON counts instances that kept their version for the same reason.
 type stayedJSON struct {
-	Reason    string   `json:"reason"`    // finished, no_state, busy or deleted
+	Reason    string   `json:"reason"`    // finished, no_state, busy, deleted, feature_level, not_selected or unevaluated
 	State     string   `json:"state"`     // for no_state: the state; empty for the states beyond 100 groups
 	Instances uint64   `json:"instances"` // how many instances
 	Examples  []string `json:"examples"`  // up to 3 identifiers
 }
 
 func newSpecMigrateCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var where string
+	cmd := &cobra.Command{
 		Use:   "migrate NAME",
-		Short: "Move running instances to the newest version of their specification",
+		Short: "Move instances to the newest version of their specification",
 		Long: `Move the running instances of a specification to its newest version, if that has their
 state. Programs may send steps meanwhile, and the command may be repeated.
+
+Finished instances move if the newest version has another prune_timeout or other
+prunable_states. The timeout counts from when their last step was stored, so they may be
+pruned at once: 'spex spec apply --dry-run' says how many.
 
 Stored steps keep their conformance, and nothing is reported about the past. Unchanged
 rules keep their totals and deadlines. Others are rebuilt from the history, and are
 unchecked if it is not whole.
 
-The exit status is 1 if a running instance had to stay.`,
+The exit status is 1 if a running instance had to stay, or a finished one did not get the
+new retention.`,
 		Example: `  spex spec apply --dry-run order.yaml
   spex spec apply order.yaml
-  spex spec migrate order`,
+  spex spec migrate order
+  spex spec migrate order --where 'event_age > duration("2160h")'`,
 		Args: cli.ExactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
 				progress := a.StartProgress(func() string { return "the shards move their instances" })
-				resp, err := c.MigrateInstances(cmd.Context(), args[0])
+				resp, err := c.MigrateMatching(cmd.Context(), args[0], where)
 				if progress.Stop(); resp.GetSpecVersion() == 0 {
 					return err
 				}
@@ -61,10 +73,13 @@ The exit status is 1 if a running instance had to stay.`,
 			})
 		},
 	}
+	cmd.Flags().StringVar(&where, "where", "", "move only the instances for which this CEL `expression` is true")
+	return cmd
 }
 
 func showMigration(a *cli.App, name string, r *spexv1.MigrateInstancesResponse, failure error) error {
 	out := migrationJSON{Name: name, Version: r.GetSpecVersion(), Complete: failure == nil, Moved: r.GetMoved(), Current: r.GetCurrent(), Unchecked: r.GetUnchecked(), Overdue: r.GetOverdue()}
+	out.Expired, out.PruneBlocked = r.GetExpired(), r.GetPruneBlocked()
 	out.Stayed = cli.MapSlice(r.GetStayed(), func(s *spexv1.StayedInstances) stayedJSON {
 		return stayedJSON{Reason: s.GetReason(), State: s.GetState(), Instances: s.GetInstances(), Examples: s.GetExamples()}
 	})
@@ -72,8 +87,8 @@ func showMigration(a *cli.App, name string, r *spexv1.MigrateInstancesResponse, 
 	if failure != nil {
 		a.Notef("The migration is not complete: run the command again.")
 	}
-	if err == nil && slices.ContainsFunc(out.Stayed, func(s stayedJSON) bool { return s.Reason != "finished" && s.Reason != "deleted" }) {
-		return cli.AnswerNo("not all running instances could move")
+	if err == nil && slices.ContainsFunc(out.Stayed, stayedJSON.unwanted) {
+		return cli.AnswerNo("not all instances could move")
 	}
 	return err
 }
@@ -85,6 +100,12 @@ func (m migrationJSON) draw(w io.Writer, p cli.Painter) {
 	}
 	if m.Overdue > 0 {
 		cli.Printf(w, "  %d past a new deadline: shown at the instance, not reported\n", m.Overdue)
+	}
+	if m.Expired > 0 {
+		cli.Printf(w, "  %d past the prune_timeout: pruned now\n", m.Expired)
+	}
+	if m.PruneBlocked > 0 {
+		cli.Printf(w, "  %d in a prunable state, but not pruned for now: a rule expects a step, the model is not sealed, or it is a mock\n", m.PruneBlocked)
 	}
 	if len(m.Stayed) == 0 {
 		return
@@ -98,11 +119,22 @@ func (m migrationJSON) draw(w io.Writer, p cli.Painter) {
 	cli.Printf(w, "\nto list them: spex instance list --spec %q --where 'spec_version != %d'\n", m.Name, m.Version)
 }
 
+// unwanted reports whether the instances should have moved.
+func (s stayedJSON) unwanted() bool {
+	return !slices.Contains([]string{migration.Finished, migration.Deleted, migration.NotSelected, migration.Unevaluated}, s.Reason)
+}
+
 func (s stayedJSON) why(version uint64) string {
 	switch {
+	case s.Reason == migration.FeatureLevel:
+		return fmt.Sprintf("finished: a new retention needs feature level %d, see 'spex cluster upgrade'", feature.MigrateFinished)
+	case s.Reason == migration.NotSelected:
+		return "--where is false"
+	case s.Reason == migration.Unevaluated:
+		return "--where has no value: test first with has(meta.KEY)"
 	case s.Reason == "busy":
 		return "a step is held or not judged yet: try again"
-	case s.Reason == "deleted":
+	case s.Reason == migration.Deleted:
 		return "of a deleted specification with this name"
 	case s.State != "":
 		return fmt.Sprintf("version %d has no state %q", version, s.State)

@@ -55,15 +55,47 @@ func TestDryRunAndMigrate(t *testing.T) {
 		{"apply - --dry-run --namespace overdue -o json", `"overdue": 2`, cli.ExitNo},
 		{"apply - --limit 2", "is for --dry-run", cli.ExitUsage},
 		{"migrate order --namespace finished", "moved 6 instances to version 2", cli.ExitOK},
+		{"migrate order --namespace feature_level", "needs feature level 9", cli.ExitNo},
+		{"migrate order --namespace not_selected --where false", "--where is false", cli.ExitOK},
+		{"apply - --dry-run --namespace allowed", "cannot tell whether 4 instances would be pruned", cli.ExitOK},
 		{"migrate order --namespace busy", "try again", cli.ExitNo},
 		{"migrate order --namespace leaderless -o json", `"complete": false`, cli.ExitFailed},
 	} {
 		var out bytes.Buffer
-		a := &cli.App{Stdin: strings.NewReader("{name: order, transitions: [{from: a, action: b, to: c}]}"), Stdout: &out, Stderr: &out, Env: func(string) string { return "" }, Now: time.Now}
+		a := &cli.App{Stdin: strings.NewReader("{name: order, transitions: [{from: a, action: b, to: c}], prune_timeout: 1h, prunable_states: all}"), Stdout: &out, Stderr: &out, Env: func(string) string { return "" }, Now: time.Now}
 		cmd := newSpecCommand(a)
 		a.AddFlags(cmd)
 		if status := a.Execute(t.Context(), cmd, strings.Fields(c.args+" --addr "+listener.Addr().String())); status != c.status || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%s: exit status %d, want %d with %q:\n%s", c.args, status, c.status, c.says, &out)
 		}
+	}
+}
+
+func TestApplySaysWhatANewRetentionNeeds(t *testing.T) {
+	const parcel = "name: parcel\nmodel: specification\ntransitions: [[sent, deliver, delivered]]\n"
+	const pruned, advice = parcel + "prune_timeout: 30d\nprunable_states: terminal\n", "does not reach 1 instance of other versions: run 'spex spec migrate parcel'"
+	sh, _ := devShell(t, &devOptions{nodes: 1, shards: 1, dataDir: t.TempDir(), httpHost: "127.0.0.1"})
+	apply := func(document string) string {
+		sh.stdin = document
+		return sh.mustRun(t, cli.ExitOK, "spec", "apply", "-")
+	}
+	apply(parcel)
+	sh.mustRun(t, cli.ExitOK, "instance", "init", "parcel", "p-1")
+	sh.mustRun(t, cli.ExitOK, "instance", "transition", "p-1", "deliver")
+	if got := apply(parcel + "history_limit: 5\n"); strings.Contains(got, "retention") {
+		t.Errorf("with the same retention:\n%s", got)
+	}
+	if got := apply(pruned); !strings.Contains(got, advice) || !strings.Contains(got, "+ prune_timeout: 30d in terminal states") {
+		t.Errorf("with a new retention:\n%s", got)
+	}
+	if got := apply(pruned); !strings.Contains(got, advice) {
+		t.Errorf("with the same file again:\n%s", got)
+	}
+	sh.mustRun(t, cli.ExitOK, "spec", "migrate", "parcel")
+	if got := apply(pruned); strings.Contains(got, "retention") {
+		t.Errorf("after the migration:\n%s", got)
+	}
+	if got := sh.mustRun(t, cli.ExitOK, "instance", "count", "--where", `meta.to == "Bonn"`, "-o", "json"); !strings.Contains(got, `"unevaluated": 1`) {
+		t.Errorf("a count by metadata that the instance lacks:\n%s", got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/internal/migration"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -26,6 +27,8 @@ type trialJSON struct {
 	CutHistories   uint64           `json:"cut_histories"`      // the instances whose first steps are not stored
 	Undecided      uint64           `json:"undecided_steps"`    // the steps of which the dry run cannot tell whether they would change
 	Stranded       uint64           `json:"stranded_instances"` // the instances in a state that the file lacks
+	Expired        uint64           `json:"expired_instances"`  // the instances that would be pruned at once after a migration
+	ExpiryUnknown  uint64           `json:"expiry_unknown"`     // the instances of which the dry run cannot tell that
 	Forbidden      uint64           `json:"forbidden"`          // the steps that would become forbidden
 	Refused        uint64           `json:"refused"`            // the steps that name no state, and would have to
 	Overdue        uint64           `json:"overdue"`            // the steps after which a deadline would pass
@@ -93,6 +96,9 @@ func trialToJSON(file string, s *spec.Specification, r *spexv1.TrySpecificationR
 		Forbidden: n["forbidden"], Refused: n["refused"], Overdue: n["overdue"], Unchecked: n["unchecked"], Allowed: n["allowed"], NotOverdue: n["not_overdue"],
 		Changes: cli.MapSlice(r.GetChanges(), stepChangeToJSON), Truncated: r.GetTruncated(),
 	}
+	if migration.Retention(s.Proto()) != "" {
+		t.Expired, t.ExpiryUnknown = r.GetExpiredInstances(), r.GetInstances()-r.GetExpiryExamined()
+	}
 	if r.GetModelMode() != 0 {
 		t.ModelMode = modeName(r.GetModelMode())
 	}
@@ -117,6 +123,9 @@ func (t trialJSON) draw(w io.Writer, p cli.Painter, limit uint64) {
 	}
 	cli.Printf(w, "%s: nothing is applied; examined %s of %s\n", t.Name, cli.Plural(t.Steps, "step"), cli.Plural(t.Instances, "instance"))
 	t.drawGaps(w, limit)
+	if t.Expired > 0 {
+		cli.Printf(w, "\n%s would be pruned at once after 'spex spec migrate'\n", cli.Plural(t.Expired, "instance"))
+	}
 	if len(t.Changes) == 0 {
 		cli.Printf(w, "\nfound no step that would be judged differently\n")
 	}
@@ -150,6 +159,7 @@ func (t trialJSON) drawGaps(w io.Writer, limit uint64) {
 	note(t.Learned && t.ModelMode == "sealed", "the model is learned: steps were judged with the transitions that it would take over")
 	note(t.Learned && t.ModelMode != "sealed", "the model would not be sealed: steps were judged by their actions and rules, not by their states")
 	note(t.Undecided > 0, "cannot tell whether %s would change", cli.Plural(t.Undecided, "step"))
+	note(t.ExpiryUnknown > 0, "cannot tell whether %s would be pruned: a node runs an older release, or a history is too long", cli.Plural(t.ExpiryUnknown, "instance"))
 	note(t.Stranded > 0, "the file lacks the state of %s, which 'spex spec migrate' would leave behind", cli.Plural(t.Stranded, "instance"))
 	note(t.Truncated, "there are too many reasons to list all, and their counts may be too low")
 }

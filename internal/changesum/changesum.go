@@ -22,6 +22,8 @@ func Trial(sum, page *spexv1.TrySpecificationResponse) {
 	sum.CutHistories += page.CutHistories
 	sum.UndecidedSteps += page.UndecidedSteps
 	sum.StrandedInstances += page.StrandedInstances
+	sum.ExpiredInstances += page.ExpiredInstances
+	sum.ExpiryExamined += page.ExpiryExamined
 	sum.Truncated = sum.Truncated || page.Truncated
 	sum.Failures = append(sum.Failures, page.Failures...)
 	if sum.ChangedSteps == nil {
@@ -65,6 +67,8 @@ func Migration(sum, page *spexv1.MigrateInstancesResponse) {
 	sum.Current += page.Current
 	sum.Unchecked += page.Unchecked
 	sum.Overdue += page.Overdue
+	sum.Expired += page.Expired
+	sum.PruneBlocked += page.PruneBlocked
 	sum.Failures = append(sum.Failures, page.Failures...)
 	for _, s := range page.Stayed {
 		Stayed(sum, s)

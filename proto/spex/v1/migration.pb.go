@@ -126,9 +126,13 @@ type TrySpecificationResponse struct {
 	// Set while instances may remain to be examined.
 	NextPageToken string `protobuf:"bytes,11,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The shards whose instances were not all examined.
-	Failures      []*ShardFailure `protobuf:"bytes,12,rep,name=failures,proto3" json:"failures,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Failures []*ShardFailure `protobuf:"bytes,12,rep,name=failures,proto3" json:"failures,omitempty"`
+	// The instances that are past the prune_timeout of the document: a migration would have them pruned at once.
+	ExpiredInstances uint64 `protobuf:"varint,13,opt,name=expired_instances,json=expiredInstances,proto3" json:"expired_instances,omitempty"`
+	// The instances for which that is known. It is not known on nodes of earlier releases, and for histories that took too long.
+	ExpiryExamined uint64 `protobuf:"varint,14,opt,name=expiry_examined,json=expiryExamined,proto3" json:"expiry_examined,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TrySpecificationResponse) Reset() {
@@ -243,6 +247,20 @@ func (x *TrySpecificationResponse) GetFailures() []*ShardFailure {
 		return x.Failures
 	}
 	return nil
+}
+
+func (x *TrySpecificationResponse) GetExpiredInstances() uint64 {
+	if x != nil {
+		return x.ExpiredInstances
+	}
+	return 0
+}
+
+func (x *TrySpecificationResponse) GetExpiryExamined() uint64 {
+	if x != nil {
+		return x.ExpiryExamined
+	}
+	return 0
 }
 
 // StepChange counts steps that a document judges differently for the same reason.
@@ -401,8 +419,10 @@ type MigrateInstancesRequest struct {
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Spec      string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	// If not 0, the call is refused unless this is the newest version. Set it for all pages after the first.
-	SpecVersion   uint64 `protobuf:"varint,3,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	SpecVersion uint64 `protobuf:"varint,3,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	PageToken   string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// As in ListInstancesRequest; empty means all. It needs feature level 9.
+	Where         string `protobuf:"bytes,5,opt,name=where,proto3" json:"where,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -465,6 +485,13 @@ func (x *MigrateInstancesRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *MigrateInstancesRequest) GetWhere() string {
+	if x != nil {
+		return x.Where
+	}
+	return ""
+}
+
 // MigrateInstancesResponse describes one page. Add the counts of all pages for the totals.
 type MigrateInstancesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -481,7 +508,12 @@ type MigrateInstancesResponse struct {
 	// Set while instances may remain to be examined.
 	NextPageToken string `protobuf:"bytes,7,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The shards whose instances were not all examined: repeat the migration when they are back.
-	Failures      []*ShardFailure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
+	Failures []*ShardFailure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
+	// Of those moved: the instances that are past the new prune_timeout, and are pruned now.
+	Expired uint64 `protobuf:"varint,9,opt,name=expired,proto3" json:"expired,omitempty"`
+	// Of those moved: the instances in a prunable state that are not pruned for now. The deadline of a rule is open, the state is
+	// terminal only in a model that is not sealed, or the instance is a mock without steps.
+	PruneBlocked  uint64 `protobuf:"varint,10,opt,name=prune_blocked,json=pruneBlocked,proto3" json:"prune_blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -572,11 +604,27 @@ func (x *MigrateInstancesResponse) GetFailures() []*ShardFailure {
 	return nil
 }
 
+func (x *MigrateInstancesResponse) GetExpired() uint64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
+}
+
+func (x *MigrateInstancesResponse) GetPruneBlocked() uint64 {
+	if x != nil {
+		return x.PruneBlocked
+	}
+	return 0
+}
+
 // StayedInstances counts instances that kept their version for the same reason.
 type StayedInstances struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "finished": the state is terminal in both versions. "no_state": the new version lacks the state. "busy": a step is held or awaits
-	// its verdict, or the instance was replaced meanwhile. "deleted": it belongs to a deleted specification of the same name.
+	// "finished": the state is terminal, and both versions prune alike. "no_state": the new version lacks the state. "busy": a step is
+	// held or awaits its verdict, or the instance was replaced meanwhile. "deleted": it belongs to a deleted specification of the same
+	// name. "feature_level": it has finished, and could get another retention only from feature level 9 on. "not_selected": where is
+	// false. "unevaluated": where has no value.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// For "no_state". Beyond 100 groups, the other states are counted together without a name.
 	State     string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
@@ -656,7 +704,7 @@ const file_spex_v1_migration_proto_rawDesc = "" +
 	"\bdocument\x18\x03 \x01(\tR\bdocument\x12\x1b\n" +
 	"\tpage_size\x18\x04 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"\xf0\x04\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\"\xc6\x05\n" +
 	"\x18TrySpecificationResponse\x12'\n" +
 	"\x0fcurrent_version\x18\x01 \x01(\x04R\x0ecurrentVersion\x127\n" +
 	"\n" +
@@ -671,7 +719,9 @@ const file_spex_v1_migration_proto_rawDesc = "" +
 	"\ttruncated\x18\n" +
 	" \x01(\bR\ttruncated\x12&\n" +
 	"\x0fnext_page_token\x18\v \x01(\tR\rnextPageToken\x121\n" +
-	"\bfailures\x18\f \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x1a?\n" +
+	"\bfailures\x18\f \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12+\n" +
+	"\x11expired_instances\x18\r \x01(\x04R\x10expiredInstances\x12'\n" +
+	"\x0fexpiry_examined\x18\x0e \x01(\x04R\x0eexpiryExamined\x1a?\n" +
 	"\x11ChangedStepsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xcd\x01\n" +
@@ -688,13 +738,14 @@ const file_spex_v1_migration_proto_rawDesc = "" +
 	"\vChangedStep\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12 \n" +
-	"\vexplanation\x18\x03 \x01(\tR\vexplanation\"\x8d\x01\n" +
+	"\vexplanation\x18\x03 \x01(\tR\vexplanation\"\xa3\x01\n" +
 	"\x17MigrateInstancesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x03 \x01(\x04R\vspecVersion\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xb2\x02\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x14\n" +
+	"\x05where\x18\x05 \x01(\tR\x05where\"\xf1\x02\n" +
 	"\x18MigrateInstancesResponse\x12!\n" +
 	"\fspec_version\x18\x01 \x01(\x04R\vspecVersion\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12\x18\n" +
@@ -703,7 +754,10 @@ const file_spex_v1_migration_proto_rawDesc = "" +
 	"\aoverdue\x18\x05 \x01(\x04R\aoverdue\x120\n" +
 	"\x06stayed\x18\x06 \x03(\v2\x18.spex.v1.StayedInstancesR\x06stayed\x12&\n" +
 	"\x0fnext_page_token\x18\a \x01(\tR\rnextPageToken\x121\n" +
-	"\bfailures\x18\b \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\"y\n" +
+	"\bfailures\x18\b \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12\x18\n" +
+	"\aexpired\x18\t \x01(\x04R\aexpired\x12#\n" +
+	"\rprune_blocked\x18\n" +
+	" \x01(\x04R\fpruneBlocked\"y\n" +
 	"\x0fStayedInstances\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1c\n" +

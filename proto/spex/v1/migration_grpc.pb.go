@@ -31,7 +31,8 @@ const (
 type MigrationServiceClient interface {
 	// TrySpecification judges stored histories by a document, and changes nothing.
 	TrySpecification(ctx context.Context, in *TrySpecificationRequest, opts ...grpc.CallOption) (*TrySpecificationResponse, error)
-	// MigrateInstances moves running instances to the newest version. The call may be repeated.
+	// MigrateInstances moves running instances to the newest version, and finished ones if it has another retention. The call may be
+	// repeated.
 	MigrateInstances(ctx context.Context, in *MigrateInstancesRequest, opts ...grpc.CallOption) (*MigrateInstancesResponse, error)
 }
 
@@ -71,7 +72,8 @@ func (c *migrationServiceClient) MigrateInstances(ctx context.Context, in *Migra
 type MigrationServiceServer interface {
 	// TrySpecification judges stored histories by a document, and changes nothing.
 	TrySpecification(context.Context, *TrySpecificationRequest) (*TrySpecificationResponse, error)
-	// MigrateInstances moves running instances to the newest version. The call may be repeated.
+	// MigrateInstances moves running instances to the newest version, and finished ones if it has another retention. The call may be
+	// repeated.
 	MigrateInstances(context.Context, *MigrateInstancesRequest) (*MigrateInstancesResponse, error)
 	mustEmbedUnimplementedMigrationServiceServer()
 }

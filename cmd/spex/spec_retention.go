@@ -1,0 +1,59 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/migration"
+	"github.com/spexio/spex/internal/statecount"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// otherRetention counts the instances of the versions that prune in another way than one that was applied. After an error, there may be
+// more.
+func otherRetention(ctx context.Context, c *client.Client, applied *typesv1.Specification, version uint64) (n uint64, err error) {
+	counts, err := c.Count(ctx, client.CountFilter{Spec: applied.GetName(), Limit: statecount.Max})
+	if err == nil && counts.GetTruncated() {
+		err = fmt.Errorf("they are in more than %d states", statecount.Max)
+	}
+	differs := map[uint64]bool{version: false}
+	for _, state := range counts.GetStates() {
+		if _, known := differs[state.GetSpecVersion()]; !known {
+			other, _, err := c.GetSpecification(ctx, applied.GetName(), state.GetSpecVersion())
+			if err != nil {
+				return n, err
+			}
+			differs[state.GetSpecVersion()] = migration.Retention(other) != migration.Retention(applied)
+		}
+		if differs[state.GetSpecVersion()] {
+			n += state.GetInstances()
+		}
+	}
+	return n, err
+}
+
+// noteRetention adds to the result of an application how many instances its retention does not reach.
+func (r *specAppliedJSON) noteRetention(ctx context.Context, a *cli.App, c *client.Client, applied *typesv1.Specification) {
+	if max(r.Version, r.PreviousVersion) <= 1 {
+		return
+	}
+	count, cancel := context.WithTimeout(ctx, specLookup) // a shard without a leader must not hold up the command
+	defer cancel()
+	var err error
+	if r.OtherRetention, err = otherRetention(count, c, applied, r.Version); err == nil {
+		return
+	}
+	// Most specifications never had a retention, and their owners need no warning.
+	if previous, _, _ := c.GetSpecification(ctx, r.Name, r.PreviousVersion); migration.Retention(applied)+migration.Retention(previous) != "" {
+		a.Warnf("%s: could not count the instances that keep the retention of an earlier version (%v): 'spex spec migrate %s' gives them this one", r.File, err, shellWord(r.Name))
+	}
+}
+
+func (r *specAppliedJSON) drawRetention(w io.Writer) {
+	if r.OtherRetention > 0 {
+		cli.Printf(w, "  this retention does not reach %s of other versions: run 'spex spec migrate %s'\n", cli.Plural(r.OtherRetention, "instance"), shellWord(r.Name))
+	}
+}

@@ -1,0 +1,160 @@
+// Package migration plans and counts the pages of a migration, for a cluster and for the manager in process alike.
+package migration
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/changesum"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/query"
+)
+
+// Why an instance stays; see spexv1.StayedInstances.
+const (
+	Finished     = "finished"
+	Deleted      = "deleted"
+	FeatureLevel = "feature_level"
+	NotSelected  = "not_selected"
+	Unevaluated  = "unevaluated"
+)
+
+// Target returns the newest version of the specification of a request, if instances can move there.
+func Target(catalog *fsm.Catalog, req *spexv1.MigrateInstancesRequest) (fsm.SpecKey, error) {
+	v, ok := catalog.Spec(req.GetNamespace(), req.GetSpec(), 0)
+	switch want := req.GetSpecVersion(); {
+	case !ok:
+		return v.Key, fsm.NoSpec(req.GetNamespace(), req.GetSpec(), 0)
+	case want != 0 && want != v.Key.Version:
+		return v.Key, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the newest version of %q is %d, not %d: begin the migration again", v.Key.Name, v.Key.Version, want)
+	case v.Model.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT:
+		return v.Key, fsm.Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", v.Key.Version, v.Key.Name)
+	}
+	return v.Key, nil
+}
+
+// Page is what a migration does on one shard with one log entry.
+type Page struct {
+	// Command is nil if no instance of the page can move.
+	Command *statev1.Command
+
+	to   fsm.SpecKey
+	plan []fsm.Move
+	// next is the identifier after which the next page begins, empty at the end.
+	next string
+}
+
+// Planner plans the pages of a shard.
+type Planner struct {
+	Catalog *fsm.Catalog
+	Shard   *fsm.Shard
+	Queries *query.Cache
+	// Now is the time against which expressions measure ages, unless that of the shard is later.
+	Now time.Time
+}
+
+// Plan returns the page after an identifier. If where is not empty, only the instances move for which it is true.
+func (p Planner) Plan(to fsm.SpecKey, where, after string) (page *Page, err error) {
+	page = &Page{to: to}
+	if page.plan, page.Command, page.next, err = p.Shard.PlanMigration(to, p.Catalog.FirstVersion(to), after); err != nil || where == "" {
+		return page, err
+	}
+	e, err := p.Queries.Compile(where)
+	if err == nil && len(page.plan) > 0 {
+		err = p.narrow(page, e, after)
+	}
+	return page, query.Refusal(err)
+}
+
+// narrow has the instances of a page stay that an expression does not select. It reads them again, so that the shard is not locked
+// during evaluations, and ends the page early if these cost too much.
+func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
+	list, last, more := p.Shard.Scan(page.to.Namespace, page.to.Name, "", after, len(page.plan))
+	if err := p.Shard.Err(); err != nil {
+		return err
+	}
+	found := make(map[string]fsm.Candidate, len(list))
+	for _, c := range list {
+		found[c.Key.ID] = c
+	}
+	now := slices.MaxFunc([]time.Time{p.Now, p.Shard.Time()}, time.Time.Compare)
+	var plan []fsm.Move
+	var moving []*statev1.MigratedInstance
+	var spent uint64
+	for _, m := range page.plan {
+		if spent >= query.MaxPageCost {
+			page.next = plan[len(plan)-1].ID
+			break
+		}
+		if more && m.ID > last {
+			page.next = last
+			break
+		}
+		c, exists := found[m.ID]
+		if !exists {
+			continue
+		}
+		if m.From != page.to.Version {
+			matches, cost, err := e.Match(query.InstanceOf(c, now))
+			switch spent += cost; {
+			case errors.Is(err, query.ErrCost):
+				return fmt.Errorf("%w (at the instance %q)", err, m.ID)
+			case err != nil:
+				m.Stays, m.State = Unevaluated, ""
+			case !matches:
+				m.Stays, m.State = NotSelected, ""
+			case m.Stays == "":
+				moving = append(moving, &statev1.MigratedInstance{Id: m.ID, Version: m.From})
+			}
+		}
+		plan = append(plan, m)
+	}
+	if page.plan = plan; len(moving) == 0 {
+		page.Command = nil
+	} else {
+		page.Command.GetMigrateInstances().Instances = moving
+	}
+	return nil
+}
+
+// Count counts the instances of a page, up to the first that the shard had no time for. done is the result of the command, and must
+// not be empty if there is one. Count leaves out the instances that one of the splits has taken away since the plan: their new shard
+// counts them. The token of the response is the identifier after which the next page begins.
+func (p *Page) Count(done []fsm.Move, splits []*statev1.Split) *spexv1.MigrateInstancesResponse {
+	resp := &spexv1.MigrateInstancesResponse{NextPageToken: p.next}
+	for i, m := range p.plan {
+		if m.Stays == "" && m.From != p.to.Version {
+			if len(done) == 0 {
+				resp.NextPageToken = p.plan[i-1].ID
+				break
+			}
+			m, done = done[0], done[1:]
+		}
+		switch key := (fsm.Key{Namespace: p.to.Namespace, ID: m.ID}); {
+		case slices.ContainsFunc(splits, func(s *statev1.Split) bool { return fsm.ChildSlots(s).Owns(key) }):
+		case m.Stays != "":
+			changesum.Stayed(resp, &spexv1.StayedInstances{Reason: m.Stays, State: m.State, Instances: 1, Examples: []string{m.ID}})
+		case m.From == p.to.Version:
+			resp.Current++
+		default:
+			resp.Moved++
+			resp.Unchecked += oneIf(m.Unchecked)
+			resp.Overdue += oneIf(m.Overdue)
+			resp.Expired += oneIf(m.Expired)
+			resp.PruneBlocked += oneIf(m.PruneBlocked)
+		}
+	}
+	return resp
+}
+
+func oneIf(set bool) uint64 {
+	if set {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,41 @@
+package migration
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/fsm"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// Retention says in words when a specification prunes instances, and is empty for never. Specifications that prune alike get the same
+// words.
+func Retention(s *typesv1.Specification) string {
+	after := s.GetPruneTimeout().AsDuration()
+	if after <= 0 {
+		return ""
+	}
+	switch states := s.GetPrunableStates(); states.GetKind() {
+	case typesv1.PrunableStates_KIND_ALL:
+		return spec.FormatDuration(after) + " in all states"
+	case typesv1.PrunableStates_KIND_TERMINAL:
+		return spec.FormatDuration(after) + " in terminal states"
+	case typesv1.PrunableStates_KIND_LIST:
+		return spec.FormatDuration(after) + " in [" + strings.Join(slices.Sorted(slices.Values(states.GetStates())), ", ") + "]"
+	}
+	return ""
+}
+
+// RetentionDiffers reports whether another version that the catalog keeps prunes in another way than a version.
+func RetentionDiffers(catalog *fsm.Catalog, to fsm.SpecKey) bool {
+	target, _ := catalog.Spec(to.Namespace, to.Name, to.Version)
+	first := catalog.FirstVersion(to)
+	return slices.ContainsFunc(catalog.Models(), func(m fsm.ModelStatus) bool {
+		if m.Key.Namespace != to.Namespace || m.Key.Name != to.Name || m.Key.Version < first {
+			return false
+		}
+		other, ok := catalog.Spec(to.Namespace, to.Name, m.Key.Version)
+		return ok && Retention(other.Definition) != Retention(target.Definition)
+	})
+}
