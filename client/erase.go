@@ -37,7 +37,8 @@ type Erasure struct {
 // ErasureStatus tells when.
 //
 // After an error, the Erasure describes what was begun, and the call may be repeated. *PartialError and
-// *UnevaluatedError are as for DeleteMatching. Where needs feature level 9; below it, the error matches ErrFeatureLevel.
+// *UnevaluatedError are as for DeleteMatching. Below feature level 9, Where erases only the instances that exist, and the error
+// matches ErrFeatureLevel.
 func (c *Client) Erase(ctx context.Context, filter EraseFilter) (Erasure, error) {
 	var sum Erasure
 	var missing incompleteness
@@ -62,7 +63,8 @@ func (c *Client) Erase(ctx context.Context, filter EraseFilter) (Erasure, error)
 		if filter.Where != "" && !filter.DryRun && !resp.GetErasesEnded() {
 			return sum, &Error{
 				Reason: typesv1.Reason_REASON_FEATURE_LEVEL, Code: codes.FailedPrecondition,
-				Message: "the server runs an older release, which leaves the values of deleted and pruned instances in reports: upgrade all nodes, and erase again",
+				Message: "the instances that match are being erased, but the values of deleted and pruned instances stay in reports until the cluster has " +
+					"feature level 9: finish the upgrade, and erase again",
 			}
 		}
 		return sum, joined(missing.errors())

@@ -26,10 +26,6 @@ func (n *Node) EraseInstances(ctx context.Context, req *spexv1.EraseInstancesReq
 	find := n.findByID
 	if req.GetWhere() != "" {
 		find = n.findByExpression
-		if level := n.catalog.machine.Cluster().FeatureLevel; level < feature.EraseEnded && !req.GetDryRun() {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "an erasure by an expression needs feature level %d to reach what deleted and pruned instances have left, "+
-				"and the cluster has level %d: give identifiers, or upgrade all nodes first, and see `spex cluster upgrade`", feature.EraseEnded, level)
-		}
 	}
 	search, cancel := answerContext(ctx)
 	defer cancel()
@@ -39,7 +35,7 @@ func (n *Node) EraseInstances(ctx context.Context, req *spexv1.EraseInstancesReq
 		return resp, err
 	}
 	// No earlier page will do: an instance may end before the search comes to it.
-	resp.ErasesEnded = req.GetWhere() != "" && resp.GetNextPageToken() == ""
+	resp.ErasesEnded = req.GetWhere() != "" && resp.GetNextPageToken() == "" && n.catalog.machine.Cluster().FeatureLevel >= feature.EraseEnded
 	erasure := &statev1.Erasure{Namespace: req.GetNamespace(), Instances: instances, Ended: resp.ErasesEnded}
 	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_Erase{Erase: erasure}})
 	if err != nil {

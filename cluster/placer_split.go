@@ -47,6 +47,8 @@ func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why strin
 		switch l := laggard(lead, r.Node); {
 		case !r.Reachable:
 			return r.Node, "is away: start it, or replace it if it is lost"
+		case seen.outdated[r.Node]:
+			return r.Node, "runs an earlier release: upgrade it"
 		case l != nil:
 			return r.Node, "is behind: " + l.GetWhy()
 		case r.Applied+splitLag < g.Commit:

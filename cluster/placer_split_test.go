@@ -15,27 +15,29 @@ func TestWhatASplitWaitsFor(t *testing.T) {
 		node                *plan.Node
 		group               *plan.Group
 		lead, own, neighbor *peerv1.GroupStatus
+		outdated            map[string]bool
 	}
 	for want, change := range map[string]func(facts){
-		"":                           func(facts) {},
-		"one is away":                func(f facts) { f.group.Replicas[0] = plan.Replica{Node: "n1"} },
-		"one is 257 entries behind":  func(f facts) { f.group.Replicas[0].Applied-- },
-		"one is behind: it is stuck": func(f facts) { f.lead.Laggards = []*peerv1.Laggard{{Node: "n1", Why: "it is stuck"}} },
-		"it has no leader":           func(f facts) { f.group.Leader = "" },
-		"are being moved":            func(f facts) { f.group.Busy = true },
-		"one has too little room":    func(f facts) { f.node.Short = true },
-		"one needs":                  func(f facts) { f.own.StateBytes++ },
-		"of disk space for it":       func(f facts) { f.neighbor.UnsweptBytes = 1 },
+		"":                            func(facts) {},
+		"one is away":                 func(f facts) { f.group.Replicas[0] = plan.Replica{Node: "n1"} },
+		"one is 257 entries behind":   func(f facts) { f.group.Replicas[0].Applied-- },
+		"one is behind: it is stuck":  func(f facts) { f.lead.Laggards = []*peerv1.Laggard{{Node: "n1", Why: "it is stuck"}} },
+		"one runs an earlier release": func(f facts) { f.outdated["n1"] = true },
+		"it has no leader":            func(f facts) { f.group.Leader = "" },
+		"are being moved":             func(f facts) { f.group.Busy = true },
+		"one has too little room":     func(f facts) { f.node.Short = true },
+		"one needs":                   func(f facts) { f.own.StateBytes++ },
+		"of disk space for it":        func(f facts) { f.neighbor.UnsweptBytes = 1 },
 	} {
 		state := plan.State{Nodes: []plan.Node{{ID: "n1", Name: "one"}}, Groups: []plan.Group{
 			{ID: 1, Leader: "n2", Commit: 1000, Placed: []string{"n1", "n2"}, Replicas: []plan.Replica{{Node: "n1", Reachable: true, Applied: 1000 - splitLag}}},
 			{ID: 2},
 		}}
-		f := facts{&state.Nodes[0], &state.Groups[0], &peerv1.GroupStatus{}, &peerv1.GroupStatus{StateBytes: size}, &peerv1.GroupStatus{StateBytes: size}}
+		f := facts{&state.Nodes[0], &state.Groups[0], &peerv1.GroupStatus{}, &peerv1.GroupStatus{StateBytes: size}, &peerv1.GroupStatus{StateBytes: size}, map[string]bool{}}
 		change(f)
 		seen := memory{
 			facts: map[groupKey]*peerv1.GroupStatus{{"n2", 1}: f.lead, {"n1", 1}: f.own, {"n1", 2}: f.neighbor},
-			room:  map[string]uint64{"n1": splitBytes(size)},
+			room:  map[string]uint64{"n1": splitBytes(size)}, outdated: f.outdated,
 		}
 		due, wait := nextSplit(fsm.Layout{Slots: []fsm.Slots{{End: 10000}, {First: 10000, End: 16384}}, Wanted: 3}, state, seen)
 		if (due != nil) != (want == "") || (wait.Why == "") != (want == "") || !strings.Contains(wait.Why, want) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -100,12 +101,14 @@ type memory struct {
 	// facts is what the replicas have said, and room how many bytes each node that watches its disk may still use.
 	facts map[groupKey]*peerv1.GroupStatus
 	room  map[string]uint64
+	// outdated has the nodes whose release can lose the child of a split.
+	outdated map[string]bool
 }
 
 func newMemory() memory {
 	return memory{
 		heard: map[string]time.Time{}, caught: map[groupKey]time.Time{}, marks: map[uint32]groupMarks{}, short: map[string]bool{},
-		full: map[string]time.Time{}, room: map[string]uint64{},
+		full: map[string]time.Time{}, room: map[string]uint64{}, outdated: map[string]bool{},
 	}
 }
 
@@ -228,7 +231,7 @@ func (v *clusterView) node(node *statev1.Node, state plan.NodeState, answer *pee
 	if !asked || answered {
 		heard = v.now
 	}
-	v.after.heard[id] = heard
+	v.after.heard[id], v.after.outdated[id] = heard, node.GetFeatureLevel() < feature.SafeSplit
 	silent := v.now.Sub(heard)
 	short, known := v.before.short[id]
 	full, wasFull := v.before.full[id]

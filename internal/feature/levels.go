@@ -87,6 +87,8 @@ const (
 	MigrateFinished = 9
 	// MigrateWhere: all nodes know that an expression can limit a migration.
 	MigrateWhere = 9
+	// SafeSplit: a node applies a split in its own log before it takes a copy. The level of the node counts, not that of the cluster.
+	SafeSplit = 9
 	// SelectByEventTime: all nodes know event_time, event_age and has_event_time in the expressions that select instances.
 	SelectByEventTime = 9
 )

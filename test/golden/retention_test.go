@@ -52,7 +52,10 @@ func TestRetentionNeedsFinishedUpgrade(t *testing.T) {
 			t.Errorf("%s at level 8: %v", call, err)
 		}
 	}
-	must(c.Erase(ctx, client.EraseFilter{IDs: []string{"running"}}))
+	// Programs that erase by an expression must not lose what they had before the upgrade.
+	if got, err := c.Erase(ctx, client.EraseFilter{Where: `id == "running"`}); got.Matched != 1 || got.Number == 0 {
+		t.Errorf("an erasure of an instance that exists, at level 8: %+v, %v", got, err)
+	}
 
 	must(c.FinishUpgrade(ctx))
 	for call, err := range calls() {
