@@ -201,6 +201,36 @@ func TestASecondCopyStandsBy(t *testing.T) {
 	}
 }
 
+func TestOnlyACopyThatCouldWorkStandsBy(t *testing.T) {
+	f := newFixture(t, shared, threeRows+"create table u (id int primary key); alter publication p add table u;")
+	first := f.start()
+	f.settle()
+	for says, config := range map[string]Config{
+		"There is no table misspelt": {Tables: []string{"t", "misspelt"}, Publication: "p"},
+		"Publication p lacks":        {Tables: []string{"t", "other"}, Publication: "p"},
+		"There is no publication q":  {Tables: []string{"t"}, Publication: "q"},
+	} {
+		f.config = config
+		second := f.start()
+		await(t, "the second copy to end or to report", func() bool { return second.ended() || second.status.Load() != nil })
+		if status := second.status.Load(); status != nil {
+			t.Fatalf("%+v: a copy that cannot work reports %+v", config, *status)
+		}
+		f.wantText(f.failure(second), says)
+	}
+
+	f.config = Config{Tables: []string{"t", "u"}, Publication: "p"}
+	second := f.start()
+	await(t, "the second copy to stand by", func() bool { return second.now().Standby })
+	f.sql("drop table u")
+	f.wantText(f.failure(second), "There is no table u")
+
+	f.sql("update t set state = 'b' where id = 1")
+	if f.wantHistories("map[1:~a b 2:~a 3:~a]"); first.ended() {
+		t.Errorf("the first copy has ended: %v", first.err)
+	}
+}
+
 func TestReadOnlyLeavesNothingAndDisturbsNobody(t *testing.T) {
 	f := newFixture(t, shared, threeRows)
 	f.start()

@@ -111,19 +111,8 @@ func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
 	}
 	defer hangUp(conn)
 	d := &db{conn: conn}
-	for !s.ReadOnly {
-		got, err := s.lock(ctx, d)
-		if err != nil {
-			return fmt.Errorf("take the lock of slot %s: %w", s.Slot, err)
-		}
-		if got {
-			break
-		}
-		if time.Since(s.restored) > answerTime { // the copy that has the lock has noticed it too
-			s.restored = time.Time{}
-		}
-		s.report(sink, source.Status{Standby: true})
-		if err := pause(ctx, s.poll); err != nil {
+	if !s.ReadOnly {
+		if err := s.awaitTurn(ctx, d, sink); err != nil {
 			return err
 		}
 	}
@@ -147,6 +136,35 @@ func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
 	cancel(ses.read(ctx))
 	<-watched
 	return context.Cause(ctx)
+}
+
+// awaitTurn returns when this copy has the lock. It stands by only while the database passes the checks: a copy that stands
+// by is ready, and so a rolling update stops the one that works.
+func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) error {
+	var checked time.Time
+	for {
+		got, err := s.lock(ctx, d)
+		if err != nil {
+			return fmt.Errorf("take the lock of slot %s: %w", s.Slot, err)
+		}
+		if got {
+			return nil
+		}
+		if time.Since(checked) >= s.recheck {
+			// Free slots do not count yet: the other copy may hold two for a moment.
+			if _, err := s.check(ctx, d, false); err != nil {
+				return err
+			}
+			checked = time.Now()
+		}
+		if time.Since(s.restored) > answerTime { // the copy that has the lock has noticed it too
+			s.restored = time.Time{}
+		}
+		s.report(sink, source.Status{Standby: true})
+		if err := pause(ctx, s.poll); err != nil {
+			return err
+		}
+	}
 }
 
 func (s *reader) warnAtStart(found *setup) {
