@@ -5,8 +5,10 @@ package chart
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -207,6 +209,44 @@ func TestScalingRestartsNothing(t *testing.T) {
 	}
 }
 
+// Only hard keeps a server from being placed. TestScheduler shows what the scheduler makes of these values.
+func TestWhatAServerDemandsOfItsPlace(t *testing.T) {
+	for values, want := range map[string]string{
+		"replicas=3":        "",
+		"zoneSpread=false":  "",
+		"zoneSpread=hard":   "3 of topology.kubernetes.io/zone",
+		"antiAffinity=hard": "its own kubernetes.io/hostname",
+	} {
+		pod := render(t, "--set", values)["StatefulSet"][0].(*appsv1.StatefulSet).Spec.Template.Spec
+		var demands []string
+		for _, c := range pod.TopologySpreadConstraints {
+			if c.WhenUnsatisfiable == corev1.DoNotSchedule {
+				demands = append(demands, fmt.Sprint(*cmp.Or(c.MinDomains, new(int32)), " of ", c.TopologyKey))
+			}
+		}
+		for _, term := range pod.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution {
+			demands = append(demands, "its own "+term.TopologyKey)
+		}
+		if got := strings.Join(demands, ", "); got != want {
+			t.Errorf("--set %s: a server demands %q, want %q", values, got, want)
+		}
+	}
+}
+
+// kubernetes/kubernetes#119234: some releases ignore minReadySeconds with the policy Parallel. So the next server must stop only
+// when the last one says that it has caught up.
+func TestKubernetes119234ReadinessPacesRestarts(t *testing.T) {
+	for _, file := range values(t) {
+		set := render(t, "--values", file)["StatefulSet"][0].(*appsv1.StatefulSet).Spec
+		if probe := set.Template.Spec.Containers[0].ReadinessProbe; probe == nil || probe.HTTPGet == nil || probe.HTTPGet.Path != "/readyz" {
+			t.Errorf("%s: the readiness probe is %v", file, probe)
+		}
+		if update := set.UpdateStrategy.RollingUpdate; update != nil && update.MaxUnavailable != nil {
+			t.Errorf("%s: %v servers may restart at once", file, update.MaxUnavailable)
+		}
+	}
+}
+
 // The job for backups has the token that the values name for it, and no admin token then.
 func TestTokenOfBackups(t *testing.T) {
 	secrets := func(pod corev1.PodSpec) (names []string) {
@@ -234,7 +274,7 @@ func TestWrongValuesAreRefused(t *testing.T) {
 	for _, value := range []string{
 		"replicas=0", "replicaz=3", "tls.mode=on", "tls.mode=secret", "tls.mode=certManager", "auth.mode=on", "persistence.size=10", "config.listen=0.0.0.0:1", "cluster.name=A b",
 		"backup.schedule=@daily", "backup.target=/etc", "backup.schedule=@daily,backup.target=/backups",
-		"tls.systemCA=true,tls.caSecret=ca",
+		"tls.systemCA=true,tls.caSecret=ca", "zoneSpread=strict",
 	} {
 		if out, err := helm(t, "template", "x", chart, "--set", value); err == nil {
 			t.Errorf("--set %s: the chart renders %d bytes", value, len(out))

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -27,11 +28,12 @@ type kubernetes struct {
 	node  *kubelet.Node
 }
 
-func startKubernetes(t *testing.T) *kubernetes {
+// startAPI starts a cluster without nodes. The test needs the programs too, and the API server gets the flags.
+func startAPI(t *testing.T, programs []string, flags ...string) *kubernetes {
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: only root may create networks")
 	}
-	for _, program := range append([]string{"ip", "buildah", "helm", "kubectl"}, control.Programs...) {
+	for _, program := range slices.Concat([]string{"ip", "helm", "kubectl"}, programs, control.Programs) {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skipf("NOT TESTED: the command %s is missing (Debian has buildah and etcd-server, conda-forge kubernetes-server and kubernetes-client)", program)
 		}
@@ -40,22 +42,32 @@ func startKubernetes(t *testing.T) *kubernetes {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &kubernetes{t: t, dir: t.TempDir()}
+	k := &kubernetes{t: t, dir: t.TempDir(), bin: t.TempDir()}
 	if err := os.MkdirAll(k.home(), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Symlink(filepath.Join(repository, "deploy"), filepath.Join(k.home(), "deploy")); err != nil {
 		t.Fatal(err)
 	}
-	images := build(t, repository, filepath.Join(k.dir, "registry"), lines(k.manual("# Kubernetes"), true))
-	k.bin = images.Root
 	if k.space, err = space.New(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(k.space.Close)
-	if k.plane, err = control.Start(k.space, filepath.Join(k.dir, "control")); err != nil {
+	if k.plane, err = control.Start(k.space, filepath.Join(k.dir, "control"), flags...); err != nil {
 		t.Fatal(err)
 	}
+	return k
+}
+
+// startKubernetes starts a cluster whose node runs pods.
+func startKubernetes(t *testing.T) *kubernetes {
+	k := startAPI(t, []string{"buildah"})
+	repository, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	images := build(t, repository, filepath.Join(k.dir, "registry"), lines(k.manual("# Kubernetes"), true))
+	k.bin = images.Root
 	ctx, cancel := context.WithCancel(context.Background())
 	k.node, err = kubelet.Start(ctx, kubelet.Config{
 		Client: k.plane.Client, Space: k.space, Dir: filepath.Join(k.dir, "node"), Services: control.ServiceRange, Image: images.image, Logf: t.Logf,

@@ -71,7 +71,9 @@ service:
   type: ClusterIP
   annotations: {}
 
-# Spread the servers over machines (soft or hard) and over zones.
+# Spread the servers over machines (soft or hard) and over zones (true, false or hard). With hard, a server rather waits than
+# shares a machine, or goes to a zone that has its share; that needs a machine for each server, or three zones. Set both
+# before the installation: volumes keep servers where they began. See docs/kubernetes.md.
 antiAffinity: soft
 zoneSpread: true
 # The label of a pod that has its zone, for 'spex server --zone'. Kubernetes 1.35 and later copy this one from the

@@ -38,39 +38,48 @@ const (
 type Plane struct {
 	Kubeconfig string // a file for kubectl and helm in the network of the plane
 	Client     *rest.Config
+
+	space *space.Space
+	dir   string
 }
 
-// Start returns when the API answers. The processes end with the space.
-func Start(s *space.Space, dir string) (*Plane, error) {
+// Start returns when the API answers, whose server also gets the flags. The processes end with the space.
+func Start(s *space.Space, dir string, flags ...string) (*Plane, error) {
 	token := rand.Text()
 	if err := errors.Join(os.MkdirAll(dir, 0o700), writeKey(dir), os.WriteFile(filepath.Join(dir, "tokens.csv"), []byte(token+",admin,1,system:masters\n"), 0o600)); err != nil {
 		return nil, err
 	}
-	start := func(name string, args ...string) error {
-		log, err := os.Create(filepath.Join(dir, name+".log"))
-		if err != nil {
-			return err
-		}
-		defer log.Close()
-		cmd := exec.Command(name, args...)
-		cmd.Dir, cmd.Stdout, cmd.Stderr = dir, log, log
-		return s.Start(cmd)
-	}
+	p := &Plane{Kubeconfig: filepath.Join(dir, "kubeconfig"), space: s, dir: dir}
 	err := errors.Join(
-		start("etcd", "--data-dir=etcd", "--listen-client-urls="+etcd, "--advertise-client-urls="+etcd, "--log-level=error"),
-		start("kube-apiserver", "--etcd-servers="+etcd, "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
-			"--cert-dir=certs", "--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--service-cluster-ip-range="+ServiceRange,
-			"--service-account-issuer="+server, "--service-account-key-file=key.pem", "--service-account-signing-key-file=key.pem"))
+		p.start("etcd", "--data-dir=etcd", "--listen-client-urls="+etcd, "--advertise-client-urls="+etcd, "--log-level=error"),
+		p.start("kube-apiserver", append([]string{"--etcd-servers=" + etcd, "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none",
+			"--cert-dir=certs", "--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--service-cluster-ip-range=" + ServiceRange,
+			"--service-account-issuer=" + server, "--service-account-key-file=key.pem", "--service-account-signing-key-file=key.pem"}, flags...)...))
 	if err != nil {
 		return nil, err
 	}
-	p := &Plane{Kubeconfig: filepath.Join(dir, "kubeconfig")}
 	if p.Client, err = p.connect(s, filepath.Join(dir, "certs", "apiserver.crt"), token); err != nil {
 		log, _ := os.ReadFile(filepath.Join(dir, "kube-apiserver.log")) // what there is of it
 		return nil, fmt.Errorf("%w\n%s", err, log)
 	}
-	return p, start("kube-controller-manager", "--kubeconfig="+p.Kubeconfig, "--leader-elect=false", "--controllers="+controllers,
+	return p, p.start("kube-controller-manager", "--kubeconfig="+p.Kubeconfig, "--leader-elect=false", "--controllers="+controllers,
 		"--service-account-private-key-file=key.pem", "--bind-address=127.0.0.1", "--cert-dir=certs")
+}
+
+// Schedule starts the scheduler, for a test whose nodes do not take pods by themselves.
+func (p *Plane) Schedule() error {
+	return p.start("kube-scheduler", "--kubeconfig="+p.Kubeconfig, "--leader-elect=false", "--secure-port=0")
+}
+
+func (p *Plane) start(name string, args ...string) error {
+	log, err := os.Create(filepath.Join(p.dir, name+".log"))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := exec.Command(name, args...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, log, log
+	return p.space.Start(cmd)
 }
 
 // writeKey makes the key that signs tokens of service accounts.

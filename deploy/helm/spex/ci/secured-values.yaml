@@ -3,6 +3,7 @@ tls: {mode: secret, secret: spex-tls, peerSecret: spex-peer-tls, upgrade: accept
 gossip: {keysSecret: spex-gossip}
 auth: {mode: "on", adminTokenSecret: spex-admin}
 antiAffinity: hard
+zoneSpread: hard
 config: {space_low: 15, request_window: 2h}
 networkPolicy:
   clients:

@@ -12,6 +12,7 @@ spec:
   replicas: {{ .Values.replicas }}
   # A cluster forms when all its servers run, so they must start at the same time.
   podManagementPolicy: Parallel
+  # Only a margin: some releases ignore it with Parallel (kubernetes/kubernetes#119234). The readiness probe paces restarts.
   minReadySeconds: 10
   selector:
     matchLabels: {{- include "spex.selector" . | nindent 6 }}
@@ -73,6 +74,18 @@ spec:
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
+          {{- if eq (toString .Values.zoneSpread) "hard" }}
+          whenUnsatisfiable: DoNotSchedule
+          # A zone without machines is unknown to the scheduler, and must not leave its server to the other two.
+          minDomains: 3
+          {{- else }}
+          whenUnsatisfiable: ScheduleAnyway
+          {{- end }}
+          labelSelector:
+            matchLabels: {{- include "spex.selector" . | nindent 14 }}
+        # Without this, the wish for even zones can outweigh the wish for a machine of its own.
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "spex.selector" . | nindent 14 }}
