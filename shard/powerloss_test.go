@@ -34,6 +34,8 @@ type powerCluster struct {
 	disks map[string]*powerDisk
 	// logs, if set, wraps the log store that Raft gets.
 	logs func(asyncLog) asyncLog
+	// onlySynced makes a disk lose all that it has not synced, and not a random part.
+	onlySynced bool
 }
 
 // powerDisk is the disk of a node.
@@ -122,7 +124,11 @@ func (p *powerCluster) lose(ids ...string) {
 	}
 	for _, id := range ids {
 		d := p.disks[id]
-		image := d.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: p.rnd.IntN(3) * 50, RNG: p.rnd})
+		kept := vfs.CrashCloneCfg{UnsyncedDataPercent: p.rnd.IntN(3) * 50, RNG: p.rnd}
+		if p.onlySynced {
+			kept.UnsyncedDataPercent = 0
+		}
+		image := d.fs.CrashClone(kept)
 		d.life.imaged.Store(true)
 		p.crash(id) // what the process does from here on reaches neither the disk nor another node
 		if err := d.store.Close(); err != nil {
@@ -345,21 +351,74 @@ var powerSeeds = flag.Int("power-seeds", 4, "seeds of the test of power losses")
 func TestPowerLossLosesNoAnswer(t *testing.T) {
 	long.Only(t)
 	for seed := range uint64(*powerSeeds) {
-		if faults := loseAtRandom(t, seed, nil); len(faults) > 0 {
+		if faults := loseAtRandom(t, seed, false); len(faults) > 0 {
 			t.Errorf("seed %d: %v", seed, faults)
 		}
 	}
 	for seed := range uint64(100) {
-		if faults := loseAtRandom(t, seed, func(log asyncLog) asyncLog { return impatientLog{log} }); len(faults) > 0 {
+		if faults := loseAtRandom(t, seed, true); len(faults) > 0 {
 			return
 		}
 	}
 	t.Error("the check does not notice a leader that does not wait for its own disk")
 }
 
-// loseAtRandom returns the acknowledged commands that were not on the disks of a majority,
-// or are lost at the end.
-func loseAtRandom(t *testing.T, seed uint64, logs func(asyncLog) asyncLog) (faults []string) {
+// The check for lost commands notices a log that answers before its disk. The voter is alone, so that no other node can
+// disagree with what it has left.
+func TestPowerLossCheckNoticesALoss(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p := newPowerCluster(t, 1, func(log asyncLog) asyncLog { return hastyLog{log} }, "a")
+		p.bootstrap(p.ids, nil)
+		p.put(p.leader(), "synced")
+		time.Sleep(time.Second)
+		p.disks["a"].sync.Store(int64(time.Second))
+		p.put(p.leader(), "waiting")
+		p.onlySynced = true
+		p.lose("a")
+		p.disks["a"].sync.Store(0)
+		p.power("a")
+		if faults := p.lostOrDoubled([]string{"synced", "waiting"}); !slices.Equal(faults, []string{"waiting is lost on a"}) {
+			t.Errorf("the check found %q", faults)
+		}
+	})
+}
+
+// lostOrDoubled lets all nodes catch up, and returns the acknowledged commands that they lack, and those that they have twice.
+func (p *powerCluster) lostOrDoubled(acked []string) (faults []string) {
+	p.t.Helper()
+	attempts, end := 0, ""
+	p.eventually("a last command", func() bool { // the first leader may be one that is about to be deposed
+		attempts++
+		end = fmt.Sprint("end-", attempts)
+		applied, err := p.leader().group.Propose(context.Background(), put(end))
+		return err == nil && applied.Result.Err == nil
+	})
+	for _, id := range p.ids {
+		p.eventually("the end on "+id, func() bool { return slices.Contains(p.nodes[id].machine.values(), end) })
+		count := map[string]int{}
+		for _, v := range p.nodes[id].machine.values() {
+			if count[v]++; count[v] > 1 {
+				faults = append(faults, v+" took effect twice on "+id)
+			}
+		}
+		for _, v := range acked {
+			if count[v] == 0 {
+				faults = append(faults, v+" is lost on "+id)
+			}
+		}
+	}
+	return faults
+}
+
+// loseAtRandom returns the acknowledged commands that were not on the disks of a majority, or are lost or doubled at the end.
+//
+// In the control, leaders do not wait for their own disks, and so the power stays on: once a committed entry is lost, Raft
+// promises nothing, and the group may stall or panic.
+func loseAtRandom(t *testing.T, seed uint64, control bool) (faults []string) {
+	var logs func(asyncLog) asyncLog
+	if control {
+		logs = func(log asyncLog) asyncLog { return impatientLog{log} }
+	}
 	bubble(t, func(t *testing.T) {
 		p := newPowerCluster(t, seed, logs, "a", "b", "c")
 		p.bootstrap(p.ids, nil)
@@ -404,6 +463,9 @@ func loseAtRandom(t *testing.T, seed uint64, logs func(asyncLog) asyncLog) (faul
 				faults = append(faults, fmt.Sprintf("entry %d was acknowledged before it was on two disks", index))
 			}
 			off := order[:1+p.rnd.IntN(3)]
+			if control {
+				off = nil
+			}
 			p.lose(off...)
 			if len(off) == 1 {
 				pause(4000) // the other two go on
@@ -422,21 +484,7 @@ func loseAtRandom(t *testing.T, seed uint64, logs func(asyncLog) asyncLog) (faul
 		for _, d := range p.disks {
 			d.sync.Store(0)
 		}
-		p.put(p.leader(), "end")
-		for _, id := range p.ids {
-			p.eventually("the end on "+id, func() bool { return slices.Contains(p.nodes[id].machine.values(), "end") })
-			count := map[string]int{}
-			for _, v := range p.nodes[id].machine.values() {
-				if count[v]++; count[v] > 1 {
-					t.Errorf("%s took effect twice on %s", v, id)
-				}
-			}
-			for _, v := range acked {
-				if count[v] == 0 {
-					faults = append(faults, v+" is lost on "+id)
-				}
-			}
-		}
+		faults = append(faults, p.lostOrDoubled(acked)...)
 		t.Logf("seed %d: %d acknowledged, %d faults", seed, len(acked), len(faults))
 	})
 	return faults
