@@ -2,6 +2,7 @@ package query
 
 import (
 	"errors"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -132,25 +133,35 @@ func TestCostIsBounded(t *testing.T) {
 	for i := range 63 {
 		in.Meta[strings.Repeat("k", i+1)] = ""
 	}
-	for _, source := range []string{
-		`meta.all(a, meta.all(b, a.size() >= 0 && b.size() >= 0 && a + b + a + b + a + b != "` + strings.Repeat("x", 2000) + `"))`,
-		`meta.text.matches("(a|b|c){80}x")`,
-		`meta.all(a, meta.text.matches("(a|b)*(a|b)*x") || true)`,
+	// Each turn of the outer loops reads meta once, so an evaluation to the end would read it 65 times.
+	for source, most := range map[string]int{
+		`meta.all(a, meta.all(b, a.size() >= 0 && b.size() >= 0 && a + b + a + b + a + b != "` + strings.Repeat("x", 2000) + `"))`: 32,
+		`meta.text.matches("(a|b|c){80}x")`:                       1,
+		`meta.all(a, meta.text.matches("(a|b)*(a|b)*x") || true)`: 5,
 	} {
 		e, err := Compile(source)
 		if err != nil {
 			t.Fatalf("%.60s: %v", source, err)
 		}
-		begun := time.Now()
-		_, cost, err := e.Match(in)
-		if !errors.Is(err, ErrCost) || cost != MaxCost {
+		if _, cost, err := e.Match(in); !errors.Is(err, ErrCost) || cost != MaxCost {
 			t.Errorf("%.60s: got the cost %d and %v, want ErrCost", source, cost, err)
 		}
-		// The bound is some milliseconds; machines that run tests are slow.
-		if d := time.Since(begun); d > 2*time.Second {
-			t.Errorf("%.60s: took %v", source, d)
+		counted := &countingActivation{activation: (*activation)(in)}
+		if _, _, err := e.program.Eval(counted); err == nil || counted.reads > most {
+			t.Errorf("%.60s: %v after %d reads, want at most %d", source, err, counted.reads, most)
 		}
 	}
+}
+
+// countingActivation counts how often an evaluation reads a variable of the instance.
+type countingActivation struct {
+	*activation
+	reads int
+}
+
+func (a *countingActivation) ResolveName(name string) (any, bool) {
+	a.reads++
+	return a.activation.ResolveName(name)
 }
 
 func TestCacheKeepsWhatIsUsed(t *testing.T) {
@@ -175,7 +186,7 @@ func TestCacheKeepsWhatIsUsed(t *testing.T) {
 	}
 }
 
-// FuzzCompile checks that no text makes the compiler panic or take long, and that a compiled
+// FuzzCompile checks that no text makes the compiler panic or do much work, and that a compiled
 // expression can be evaluated at a bounded cost.
 func FuzzCompile(f *testing.F) {
 	for _, s := range []string{
@@ -186,7 +197,8 @@ func FuzzCompile(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, source string) {
-		begun := time.Now()
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
 		e, err := Compile(source)
 		if err != nil {
 			var bad *Error
@@ -199,8 +211,9 @@ func FuzzCompile(f *testing.F) {
 		} else if _, cost, _ := e.Match(sample()); cost > MaxCost+MaxBytes {
 			t.Fatalf("the cost is %d", cost)
 		}
-		if d := time.Since(begun); d > 5*time.Second {
-			t.Fatalf("took %v", d)
+		// The parser allocates for each alternative that it tries, some millions of times in a second.
+		if runtime.ReadMemStats(&after); after.Mallocs-before.Mallocs > 10_000_000 {
+			t.Fatalf("%d allocations", after.Mallocs-before.Mallocs)
 		}
 	})
 }

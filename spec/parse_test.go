@@ -191,9 +191,9 @@ func TestParseBounds(t *testing.T) {
 	for c := 'a'; c < 'j'; c++ {
 		bomb = fmt.Sprintf("%s%c: &%c [%s]\n", bomb, c+1, c+1, strings.TrimSuffix(strings.Repeat(fmt.Sprintf("*%c, ", c), 10), ", "))
 	}
-	begin := time.Now()
-	if _, err := Parse("s.yaml", []byte(bomb)); err == nil || time.Since(begin) > 5*time.Second {
-		t.Errorf("aliases of aliases: %v after %v", err, time.Since(begin))
+	var err error
+	if n := testing.AllocsPerRun(1, func() { _, err = Parse("s.yaml", []byte(bomb)) }); err == nil || n > 2000 {
+		t.Errorf("aliases of aliases: %v after %.0f allocations", err, n)
 	}
 	if _, err := Parse("s.yaml", []byte("name: S\ntransitions: &a [*a, *a]")); err == nil {
 		t.Error("a list within itself was accepted")

@@ -130,8 +130,7 @@ func large(t rapid.TB) *world {
 	return nil
 }
 
-// The planner handles a large cluster within a fraction of the loop's second, also when ten nodes
-// died at once.
+// The planner handles a large cluster with bounded work, also when ten nodes died at once.
 func TestLargeCluster(t *testing.T) {
 	long.Only(t)
 	w := large(t)
@@ -149,10 +148,9 @@ func TestLargeCluster(t *testing.T) {
 	if len(changes) == 0 {
 		t.Fatal("no changes, and ten nodes are dead")
 	}
-	start := time.Now()
-	steps := Steps(w.s)
-	if took := time.Since(start); took > 20*time.Second {
-		t.Errorf("Steps took %v", took)
+	var steps []Change
+	if n := testing.AllocsPerRun(1, func() { steps = Steps(w.s) }); n > 150_000 { // about twice what it takes
+		t.Errorf("Steps allocated %.0f times", n)
 	}
 	places := 0
 	for _, c := range steps {

@@ -1,11 +1,16 @@
 package main
 
 import (
+	"context"
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/spf13/cobra"
+
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 )
 
@@ -69,12 +74,21 @@ func TestCompletionWithoutAServer(t *testing.T) {
 	}
 	defer silent.Close()
 	sh := newShell(nil)
-	begun := time.Now()
 	out := sh.mustRun(t, cli.ExitOK, "__complete", "--addr", silent.Addr().String(), "model", "seal", "")
 	if out != ":4\n" {
 		t.Errorf("offered is %q", out)
 	}
-	if took := time.Since(begun); took > 5*completeWithin {
-		t.Errorf("it took %v", took)
-	}
+
+	// A client connects at its first call, so this one never does.
+	synctest.Test(t, func(t *testing.T) {
+		a := &cli.App{Env: func(key string) string { return map[string]string{"SPEX_ADDR": silent.Addr().String()}[key] }}
+		begun := time.Now()
+		complete(t.Context(), a, func(ctx context.Context, _ *client.Client, _ []string, _ string) ([]cobra.Completion, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}, nil, "")
+		if took := time.Since(begun); took != completeWithin {
+			t.Errorf("it took %v", took)
+		}
+	})
 }

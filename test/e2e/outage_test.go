@@ -23,6 +23,7 @@ var (
 	outageLength  = flag.Duration("outage.length", 4*time.Second, "how long the servers are down in TestOutageOfSpex")
 	outageWorkers = flag.Int("outage.workers", 0, "client.Async.Workers of the program in TestOutageOfSpex")
 	outageRate    = flag.Int("outage.rate", 1000, "steps a second of the program in TestOutageOfSpex")
+	outageTimed   = flag.Bool("outage.timed", false, "TestOutageOfSpex also bounds the time of a call, for a machine that is not busy")
 )
 
 // TestOutageOfSpex kills all servers while a program reports its steps asynchronously. During the
@@ -30,7 +31,7 @@ var (
 // never waits for a server, and every step is in the history of its instance once, in order. The
 // full length is
 //
-//	go test -tags e2e ./test/e2e/ -run 'TestOutageOfSpex$' -v -outage.length 1m
+//	go test -tags e2e ./test/e2e/ -run 'TestOutageOfSpex$' -v -outage.length 1m -outage.timed
 func TestOutageOfSpex(t *testing.T) {
 	s := startServers(t, 3)
 	cl := s.dial()
@@ -60,6 +61,10 @@ func TestOutageOfSpex(t *testing.T) {
 	p = startProgram(t, w)
 	wait(*outageLength - time.Since(begun))
 	after := p.requestAccount("keep")
+	// The program reports only when it has taken all steps that are due, and here no server has answered any of them.
+	if first, second := during.Done-before.Done, after.Done-during.Done; first == 0 || second == 0 || int(after.Stats.Waiting) < first+second {
+		t.Errorf("without servers the program took %d steps, and %d after its restart, of which %d wait", first, second, after.Stats.Waiting)
+	}
 	for _, nd := range s.nodes {
 		s.start(nd)
 	}
@@ -78,8 +83,7 @@ func TestOutageOfSpex(t *testing.T) {
 		account
 	}{{"before the outage", before}, {"during it", during}, {"during it, after a restart", after}, {"afterwards", end}} {
 		t.Logf("a call %s: median %v, 99%% %v, 99.9%% %v, worst %v, %d of more than 10 ms; %d bytes on disk", a.when, a.Median, a.P99, a.P999, a.Worst, a.Slow, a.Stats.DirBytes)
-		// A call that waits for a server would take seconds.
-		if a.Worst > time.Second || a.P99 > 50*time.Millisecond {
+		if *outageTimed && (a.Worst > time.Second || a.P99 > 50*time.Millisecond) {
 			t.Errorf("the program was held up %s", a.when)
 		}
 		if a.Stats.Full+a.Stats.Failed > 0 || len(a.Errors) > 0 {

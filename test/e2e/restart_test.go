@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/cputime"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -23,11 +24,11 @@ var (
 	restartSteps     = flag.Int("restart-steps", 2, "steps of each instance of the restart test")
 )
 
-// restartLimit is how long a node with a million instances may take to start.
+// restartLimit is the processor time that a node with a million instances may use to start.
 const restartLimit = 10 * time.Second
 
 // TestRestartWithManyInstances stops a node that holds many instances, starts it again, and
-// measures the time until it is ready.
+// measures its work until it is ready. TestReadyMeansCaughtUp of package inproc bounds how long it waits.
 func TestRestartWithManyInstances(t *testing.T) {
 	s := startServers(t, *restartNodes)
 	cl := s.dial()
@@ -48,10 +49,11 @@ func TestRestartWithManyInstances(t *testing.T) {
 		begin := time.Now()
 		s.start(nd)
 		s.awaitReady(nd, 5*time.Minute)
-		took := time.Since(begin)
-		t.Logf("after %s the node serves %v after its start", how, took)
-		if took > restartLimit {
-			t.Errorf("after %s it took %v until the node serves, want at most %v", how, took, restartLimit)
+		t.Logf("after %s the node serves %v after its start", how, time.Since(begin))
+		if used, err := cputime.Of(nd.cmd.Process.Pid); err != nil {
+			t.Log("NOT TESTED: the work of a start:", err)
+		} else if used > restartLimit {
+			t.Errorf("after %s the node used %v of processor time until it served, want at most %v", how, used, restartLimit)
 		}
 		s.awaitAgreement(60 * time.Second)
 	}

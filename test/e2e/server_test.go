@@ -168,10 +168,11 @@ func TestDemo(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		shown := time.Duration(0)
+		first := ""
 		for lines := bufio.NewScanner(out); lines.Scan(); {
-			if strings.Contains(lines.Text(), "  forbidden") && shown == 0 {
-				shown = time.Since(begin)
+			if strings.Contains(lines.Text(), "  forbidden") && first == "" {
+				first = lines.Text()
+				t.Logf("%v: a deviation after %s", cmd.Args[1:], time.Since(begin).Round(time.Millisecond))
 				_ = cmd.Process.Signal(syscall.SIGINT)
 			}
 		}
@@ -181,9 +182,8 @@ func TestDemo(t *testing.T) {
 		if complaints.Len() > 0 {
 			t.Errorf("%v wrote to stderr:\n%s", cmd.Args[1:], complaints.String())
 		}
-		t.Logf("%v: a deviation after %s", cmd.Args[1:], shown.Round(time.Millisecond))
-		if shown == 0 || shown > 10*time.Second {
-			t.Errorf("a deviation was shown after %s", shown)
+		if !strings.Contains(first, "pending --[ship]-> shipped") {
+			t.Errorf("the first deviation is %q, want that of the second order", first)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package httpapi_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -42,7 +41,6 @@ type fake struct {
 	trace     callctx.Trace
 	deadline  time.Duration
 	spec      *typesv1.Specification
-	states    int           // of the model, 2000 unless it is set
 	entered   chan struct{} // gets a value for every call, if there is room
 }
 
@@ -136,7 +134,7 @@ func (f *fake) ReadModel(ctx context.Context, r *spexv1.GetModelRequest) (*spexv
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return &spexv1.GetModelResponse{Info: &spexv1.ModelInfo{Spec: r.GetSpec(), Mode: typesv1.ModelMode_MODEL_MODE_SEALED}, Transitions: bigModel(cmp.Or(f.states, 2000))}, nil
+	return &spexv1.GetModelResponse{Info: &spexv1.ModelInfo{Spec: r.GetSpec(), Mode: typesv1.ModelMode_MODEL_MODE_SEALED}, Transitions: bigModel(2000)}, nil
 }
 
 // bigModel returns a model that needs several messages.
@@ -174,6 +172,7 @@ const errUnknown = plainError("who are you?")
 type harness struct {
 	t         *testing.T
 	url       string
+	dial      func() (net.Conn, error)
 	lifecycle *transport.Lifecycle
 	server    *httpapi.Server
 	client    *http.Client
@@ -182,7 +181,23 @@ type harness struct {
 
 func start(t *testing.T, backend transport.Backend, opts transport.APIOptions, cfg httpapi.Config) *harness {
 	t.Helper()
-	h := &harness{t: t, lifecycle: transport.NewLifecycle()}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startOn(t, l, "http://"+l.Addr().String(), func() (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }, backend, opts, cfg)
+}
+
+// startInMemory is start for a synctest bubble. A connection holds 4 KiB that its peer has not read.
+func startInMemory(t *testing.T, backend transport.Backend, opts transport.APIOptions, cfg httpapi.Config) *harness {
+	t.Helper()
+	l := bufconn.Listen(4 << 10)
+	return startOn(t, l, "http://localhost", l.Dial, backend, opts, cfg)
+}
+
+func startOn(t *testing.T, l net.Listener, url string, dial func() (net.Conn, error), backend transport.Backend, opts transport.APIOptions, cfg httpapi.Config) *harness {
+	t.Helper()
+	h := &harness{t: t, url: url, dial: dial, lifecycle: transport.NewLifecycle()}
 	h.lifecycle.SetServing(true)
 	opts.Lifecycle = h.lifecycle
 	g := transport.NewAPIServer(backend, opts)
@@ -201,13 +216,8 @@ func start(t *testing.T, backend transport.Backend, opts transport.APIOptions, c
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.url = "http://" + l.Addr().String()
 	h.server = httpapi.Start(api, l)
-	h.client = &http.Client{Transport: &http.Transport{}}
+	h.client = &http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return dial() }}}
 	h.stop = sync.OnceFunc(func() {
 		h.client.CloseIdleConnections()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)

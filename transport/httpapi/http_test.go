@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -160,9 +161,11 @@ func TestRefusalsOfThisPackage(t *testing.T) {
 
 // TestCallersAreThoseOfGRPC: the authenticator gets the headers as metadata, and the trace context
 // is passed on.
-func TestCallersAreThoseOfGRPC(t *testing.T) {
+func TestCallersAreThoseOfGRPC(t *testing.T) { synctest.Test(t, testCallersAreThoseOfGRPC) }
+
+func testCallersAreThoseOfGRPC(t *testing.T) {
 	f := newFake()
-	h := start(t, f, transport.APIOptions{Authenticator: headerAuth{}}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{Authenticator: headerAuth{}}, httpapi.Config{})
 	const path = "/v1/namespaces/default/instances/x"
 	a := h.do("GET", path, "")
 	if st := a.refused(t); a.status != http.StatusUnauthorized || st.Code != int(codes.Unauthenticated) || a.header.Get("WWW-Authenticate") == "" {
@@ -177,8 +180,8 @@ func TestCallersAreThoseOfGRPC(t *testing.T) {
 	if who != "ann" || seen.Parent != trace || seen.State != "k=v" {
 		t.Errorf("called by %q with trace %+v", who, seen)
 	}
-	if deadline <= 0 || deadline > 2*time.Second {
-		t.Errorf("the deadline is %v away, want at most 2 s", deadline)
+	if deadline != 2*time.Second {
+		t.Errorf("the deadline is %v away, want 2 s", deadline)
 	}
 	for _, path := range []string{"/healthz", "/readyz", "/openapi.json", "/openapi3.json"} {
 		if a := h.do("GET", path, ""); a.status != http.StatusOK {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -21,9 +21,11 @@ import (
 
 // TestRequestsUnderWayAreBounded: a request over the limit is refused at once, and probes still
 // work.
-func TestRequestsUnderWayAreBounded(t *testing.T) {
+func TestRequestsUnderWayAreBounded(t *testing.T) { synctest.Test(t, testRequestsUnderWayAreBounded) }
+
+func testRequestsUnderWayAreBounded(t *testing.T) {
 	f := newFake()
-	h := start(t, f, transport.APIOptions{}, httpapi.Config{MaxRequests: 2})
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{MaxRequests: 2})
 	f.set(func() { f.block = true })
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -49,43 +51,34 @@ func TestRequestsUnderWayAreBounded(t *testing.T) {
 	<-done
 	<-done
 	f.set(func() { f.block = false })
-	for begin := time.Now(); ; { // the places are free once the server has noticed
-		if a = h.do("GET", path, ""); a.status == http.StatusOK {
-			break
-		}
-		if time.Since(begin) > 10*time.Second {
-			t.Fatalf("the places stay taken: %d %s", a.status, a.body)
-		}
+	synctest.Wait() // the places are free once the server has noticed
+	if a = h.do("GET", path, ""); a.status != http.StatusOK {
+		t.Errorf("the places stay taken: %d %s", a.status, a.body)
 	}
 }
 
-// TestPeersThatDoNotReadAreCutOff: the answer is larger than the buffers of the system.
-func TestPeersThatDoNotReadAreCutOff(t *testing.T) {
+// TestPeersThatDoNotReadAreCutOff: the answer is larger than the buffer of the connection.
+func TestPeersThatDoNotReadAreCutOff(t *testing.T) { synctest.Test(t, testPeersThatDoNotReadAreCutOff) }
+
+func testPeersThatDoNotReadAreCutOff(t *testing.T) {
 	f := newFake()
-	f.states = 60_000
-	h := start(t, f, transport.APIOptions{}, httpapi.Config{WriteTimeout: 100 * time.Millisecond})
-	c, err := net.Dial("tcp", strings.TrimPrefix(h.url, "http://"))
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{WriteTimeout: 100 * time.Millisecond})
+	c, err := h.dial()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if err := c.(*net.TCPConn).SetReadBuffer(4096); err != nil {
-		t.Fatal(err)
-	}
 	if _, err := io.WriteString(c, "GET /v1/namespaces/default/models/x HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
 	<-f.entered
-	// The time counts from the first byte: a busy machine takes seconds to encode the response.
-	if _, err := c.Read(make([]byte, 1)); err != nil && err != io.EOF {
-		t.Fatal(err)
-	}
+	synctest.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	begin := time.Now()
-	h.server.Close(ctx) // waits for the handler
+	h.server.Close(ctx) // waits for the handler, and looks for its end ever less often
 	h.server.Wait()
-	if took := time.Since(begin); took > 10*time.Second {
+	if took := time.Since(begin); took < 100*time.Millisecond || took > time.Second {
 		t.Errorf("the handler was blocked for %v", took)
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spexio/spex/transport"
@@ -184,8 +184,12 @@ func TestDrainEndsStreams(t *testing.T) {
 // TestCloseLetsRequestsFinishAndCutsOffTheRest: Close waits for a request as long as it may, and
 // then cuts it off.
 func TestCloseLetsRequestsFinishAndCutsOffTheRest(t *testing.T) {
+	synctest.Test(t, testCloseLetsRequestsFinishAndCutsOffTheRest)
+}
+
+func testCloseLetsRequestsFinishAndCutsOffTheRest(t *testing.T) {
 	f := newFake()
-	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{})
 	f.set(func() { f.block = true })
 	done := make(chan error, 1)
 	go func() {
@@ -202,10 +206,10 @@ func TestCloseLetsRequestsFinishAndCutsOffTheRest(t *testing.T) {
 	if err := <-done; err == nil {
 		t.Error("a call that waits forever had an answer")
 	}
-	if took := time.Since(begin); took > 5*time.Second {
+	if took := time.Since(begin); took != time.Second {
 		t.Errorf("closing took %v", took)
 	}
-	if c, err := net.DialTimeout("tcp", strings.TrimPrefix(h.url, "http://"), time.Second); err == nil {
+	if c, err := h.dial(); err == nil {
 		_ = c.Close()
 		t.Error("the listener is still open")
 	}
@@ -214,8 +218,12 @@ func TestCloseLetsRequestsFinishAndCutsOffTheRest(t *testing.T) {
 // TestCallerThatGoesAwayEndsItsCall: when the connection of a caller ends, so does the context in
 // which the node works.
 func TestCallerThatGoesAwayEndsItsCall(t *testing.T) {
+	synctest.Test(t, testCallerThatGoesAwayEndsItsCall)
+}
+
+func testCallerThatGoesAwayEndsItsCall(t *testing.T) {
 	f := newFake()
-	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{})
 	f.set(func() { f.block = true })
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -229,25 +237,18 @@ func TestCallerThatGoesAwayEndsItsCall(t *testing.T) {
 	<-f.entered
 	cancel()
 	<-done
-	closed := make(chan struct{})
-	go func() {
-		defer close(closed)
-		ctx, cancel := context.WithTimeout(context.Background(), 8*time.Second)
-		defer cancel()
-		h.server.Close(ctx)
-		h.server.Wait()
-	}()
-	select {
-	case <-closed:
-	case <-time.After(5 * time.Second):
-		t.Error("the call goes on without its caller, whose deadline is 10 s")
+	synctest.Wait()
+	begin := time.Now()
+	h.server.Wait()
+	if took := time.Since(begin); took != 0 {
+		t.Errorf("the call went on for %v without its caller", took)
 	}
 }
 
 // TestSlowPeersAreCutOff: the server does not wait forever for a body.
 func TestSlowPeersAreCutOff(t *testing.T) {
 	h := start(t, newFake(), transport.APIOptions{}, httpapi.Config{BodyTimeout: 100 * time.Millisecond})
-	c, err := net.Dial("tcp", strings.TrimPrefix(h.url, "http://"))
+	c, err := h.dial()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -313,7 +314,9 @@ func TestDefaultsThatTheBackendGets(t *testing.T) {
 	}
 }
 
-func TestDeadlines(t *testing.T) {
+func TestDeadlines(t *testing.T) { synctest.Test(t, testDeadlines) }
+
+func testDeadlines(t *testing.T) {
 	backend := &fakeBackend{}
 	h := startAPI(t, backend, APIOptions{DefaultTimeout: 10 * time.Second, MaxTimeout: time.Minute, MaxSealTimeout: 5 * time.Minute})
 	get := func(ctx context.Context) error {
@@ -346,26 +349,19 @@ func TestDeadlines(t *testing.T) {
 		{"download, default", download, 0, 10 * time.Second},
 		{"download, capped", download, time.Hour, time.Minute},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			ctx := context.Background()
-			if c.caller > 0 {
-				var cancel context.CancelFunc
-				ctx, cancel = context.WithTimeout(ctx, c.caller)
-				defer cancel()
-			}
-			start := time.Now()
-			if err := c.call(ctx); err != nil {
-				t.Fatal(err)
-			}
-			took := time.Since(start)
-			seen, _ := backend.saw()
-			deadline, _ := seen.Deadline()
-			// Between the start and the end of the call, and gRPC rounds what it sends.
-			left := deadline.Sub(start)
-			if left < c.want-100*time.Millisecond || left > c.want+took+100*time.Millisecond {
-				t.Errorf("the backend had %v, want %v", left, c.want)
-			}
-		})
+		ctx := context.Background()
+		if c.caller > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, c.caller)
+			defer cancel()
+		}
+		if err := c.call(ctx); err != nil {
+			t.Fatalf("%s: %v", c.name, err)
+		}
+		seen, _ := backend.saw()
+		if deadline, _ := seen.Deadline(); time.Until(deadline) != c.want {
+			t.Errorf("%s: the backend had %v, want %v", c.name, time.Until(deadline), c.want)
+		}
 	}
 }
 

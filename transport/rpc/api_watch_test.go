@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -104,6 +105,10 @@ func TestMetricsOfStreamsThatClientsEnd(t *testing.T) {
 // A client that does not read its reports blocks the server's Send, but does not keep a node from
 // draining.
 func TestWatchOfAClientThatDoesNotRead(t *testing.T) {
+	synctest.Test(t, testWatchOfAClientThatDoesNotRead)
+}
+
+func testWatchOfAClientThatDoesNotRead(t *testing.T) {
 	backend := &floodBackend{sent: make(chan struct{})}
 	h := startAPI(t, backend, APIOptions{})
 	stream, err := spexv1.NewWatchServiceClient(h.conn).Watch(context.Background(), &spexv1.WatchRequest{})

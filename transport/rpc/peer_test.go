@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
@@ -96,7 +97,9 @@ func TestPeersPassOnErrorsPrincipalAndTrace(t *testing.T) {
 	}
 }
 
-func TestPeersKnowWhenNothingWasSent(t *testing.T) {
+func TestPeersKnowWhenNothingWasSent(t *testing.T) { synctest.Test(t, testPeersKnowWhenNothingWasSent) }
+
+func testPeersKnowWhenNothingWasSent(t *testing.T) {
 	m := newPeerMesh(t)
 	got := make(chan struct{}, 10)
 	m.start("n2", "b:1", &fakeHandler{forward: func(ctx context.Context, _ *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {

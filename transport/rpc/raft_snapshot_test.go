@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -152,7 +153,9 @@ func wantStalled(t *testing.T, err error) {
 
 // The receiver gives up on a sender that sends nothing, so that Raft's main loop, which reads the
 // snapshot, can continue.
-func TestSnapshotFromStalledSender(t *testing.T) {
+func TestSnapshotFromStalledSender(t *testing.T) { synctest.Test(t, testSnapshotFromStalledSender) }
+
+func testSnapshotFromStalledSender(t *testing.T) {
 	m := newPeerMesh(t)
 	a := m.start("n1", "a:1", nil, nil).Raft(1)
 	b := m.start("n2", "b:1", nil, func(c *NetConfig) { c.Timing.SnapshotProgress = 100 * time.Millisecond }).Raft(1)
@@ -187,7 +190,7 @@ func TestRaft585ShutdownDuringStalledInstall(t *testing.T) {
 		},
 	}
 	for name, stop := range stops {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			a, b, na, nb := twoNodes(t, func(c *NetConfig) { c.Timing.SnapshotProgress = time.Hour })
 			sent := make(chan error, 1)
 			go func() {
@@ -206,7 +209,7 @@ func TestRaft585ShutdownDuringStalledInstall(t *testing.T) {
 				t.Error("raft took the part for the whole")
 			}
 			rpc.Respond(&raft.InstallSnapshotResponse{}, nil)
-			if took := time.Since(begin); took > 5*time.Second {
+			if took := time.Since(begin); took != 0 {
 				t.Errorf("took %s", took)
 			}
 		})

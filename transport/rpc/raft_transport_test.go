@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -39,6 +40,11 @@ func take(t *testing.T, b *RaftTransport) raft.RPC {
 		t.Fatal("no request reached raft")
 		return raft.RPC{}
 	}
+}
+
+// runInBubble is t.Run on a fake clock.
+func runInBubble(t *testing.T, name string, f func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
 }
 
 // twoNodes returns the transports of group 1 on two nodes.
@@ -138,32 +144,26 @@ func TestBlockedReceiverDoesNotBlockHeartbeats(t *testing.T) {
 	rpc.Respond(&raft.AppendEntriesResponse{}, nil) // This must not block, although no goroutine reads the answer.
 }
 
-func TestDeadlinesOfUnaryCalls(t *testing.T) {
+func TestDeadlinesOfUnaryCalls(t *testing.T) { synctest.Test(t, testDeadlinesOfUnaryCalls) }
+
+func testDeadlinesOfUnaryCalls(t *testing.T) {
 	short := Timing{Heartbeat: 50 * time.Millisecond, AppendEntries: 100 * time.Millisecond, Vote: 75 * time.Millisecond}
 	a, b, _, _ := twoNodes(t, func(c *NetConfig) { c.Timing = short })
 	b.SetHeartbeatHandler(func(raft.RPC) {}) // As raft does once it is shut down.
-	calls := map[string]func() error{
-		"heartbeat": func() error { return a.AppendEntries("n2", "n2", beatOf("n1"), &raft.AppendEntriesResponse{}) },
-		"append entries": func() error {
-			return a.AppendEntries("n2", "n2", entriesOf("n1", 1, 10), &raft.AppendEntriesResponse{})
-		},
-		"request vote": func() error {
-			return a.RequestVote("n2", "n2", &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{})
-		},
-		"pre-vote": func() error {
-			return a.RequestPreVote("n2", "n2", &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{})
-		},
-		"timeout now": func() error { return a.TimeoutNow("n2", "n2", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}) },
+	begin := time.Now()
+	gaveUp := func(call string, want time.Duration, err error) {
+		t.Helper()
+		wantReason(t, err, typesv1.Reason_REASON_UNAVAILABLE)
+		if took := time.Since(begin); took != want {
+			t.Errorf("%s took %s, want %s", call, took, want)
+		}
+		begin = time.Now()
 	}
-	for name, call := range calls {
-		t.Run(name, func(t *testing.T) {
-			begin := time.Now()
-			wantReason(t, call(), typesv1.Reason_REASON_UNAVAILABLE)
-			if took := time.Since(begin); took > 2*time.Second {
-				t.Errorf("took %s", took)
-			}
-		})
-	}
+	gaveUp("heartbeat", short.Heartbeat, a.AppendEntries("n2", "n2", beatOf("n1"), &raft.AppendEntriesResponse{}))
+	gaveUp("append entries", short.AppendEntries, a.AppendEntries("n2", "n2", entriesOf("n1", 1, 10), &raft.AppendEntriesResponse{}))
+	gaveUp("request vote", short.Vote, a.RequestVote("n2", "n2", &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}))
+	gaveUp("pre-vote", short.Vote, a.RequestPreVote("n2", "n2", &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{}))
+	gaveUp("timeout now", short.Vote, a.TimeoutNow("n2", "n2", &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}))
 }
 
 func TestGroupsOpenReplaceAndClose(t *testing.T) {

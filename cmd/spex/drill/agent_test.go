@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,12 +54,8 @@ func TestDrillAgentPidFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitUntil(t, "the process to be waited for", func() bool { return !first.running() })
-	began := time.Now()
 	if err := b.Mend(ctx, "n1", drill.Kill); err != nil {
 		t.Fatal(err)
-	}
-	if took := time.Since(began); took > commandTime/2 {
-		t.Errorf("the start took %s: the agent waits for what it has left in the background", took)
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -77,6 +74,10 @@ func TestDrillAgentPidFile(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+	// It holds the output of the start command open for as long as it runs.
+	if err := second.Signal(syscall.Signal(0)); err != nil {
+		t.Errorf("the agent has waited for the end of what it left in the background: %v", err)
+	}
 	if want := fmt.Sprintf("process %d was killed; process %d runs now", first.cmd.Process.Pid, pid); b.Proof("n1") != want {
 		t.Errorf("it proves %q, want %q", b.Proof("n1"), want)
 	}
