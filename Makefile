@@ -17,7 +17,7 @@ demo: ## run a cluster with a demo in this terminal
 test: ## run the tests
 	go test ./...
 
-race: ## run the tests of packages with goroutines under the race detector
+race: ## run the tests that lead to goroutines under the race detector
 	STEPS=race .ci/run
 
 e2e: ## run the end-to-end tests, about half an hour

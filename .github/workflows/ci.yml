@@ -19,7 +19,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {name: test, steps: test long fuzz}
+          - {name: test, steps: test long}
           - {name: lint, steps: format modules build reference vet staticcheck protobuf workflows vulnerabilities}
           - {name: race, steps: race}
           - {name: e2e, steps: e2e}

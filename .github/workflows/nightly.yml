@@ -20,7 +20,6 @@ jobs:
       - run: .ci/run
         env:
           STEPS: fuzz
-          FUZZTIME: 500000x
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

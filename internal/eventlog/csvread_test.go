@@ -41,7 +41,7 @@ func TestCSVReaderAgreesWithTheStandard(t *testing.T) {
 				break
 			}
 			if err != nil {
-				t.Skip("refused by encoding/csv")
+				t.Skip("nothing to test: refused by encoding/csv")
 			}
 			line, _ := standard.FieldPos(0)
 			want, wantLines = append(want, record), append(wantLines, line)

@@ -24,7 +24,7 @@ import (
 func TestMake(t *testing.T) {
 	programs := os.Getenv("SPEX_GOLDEN")
 	if programs == "" {
-		t.Skip("SPEX_GOLDEN names no program")
+		t.Skip("nothing to test: SPEX_GOLDEN names no program")
 	}
 	var names []string
 	work := t.TempDir()
