@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,6 +145,24 @@ func TestCertificatesBeforeTheirTime(t *testing.T) {
 	}
 }
 
+// sharedLog is a log that a test reads while another goroutine writes.
+type sharedLog struct {
+	mu   sync.Mutex // guards text
+	text strings.Builder
+}
+
+func (l *sharedLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *sharedLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
 // TestWatch: the files are read every ten seconds, and a certificate that ends soon is logged once a
 // day.
 func TestWatch(t *testing.T) {
@@ -154,7 +173,7 @@ func TestWatch(t *testing.T) {
 		}
 		old := leaf(t, ca, func(r *certs.Request) { r.Now, r.Life = time.Now(), warnBefore+time.Hour })
 		names := filesIn(t, old, ca)
-		var log bytes.Buffer
+		var log sharedLog
 		files, err := Open(names, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		if err != nil {
 			t.Fatal(err)
@@ -166,7 +185,7 @@ func TestWatch(t *testing.T) {
 
 		time.Sleep(50 * time.Minute)
 		synctest.Wait()
-		if log.Len() > 0 {
+		if log.String() != "" {
 			t.Errorf("logged more than 21 days before the end:\n%s", &log)
 		}
 		time.Sleep(warnEvery + time.Hour)
