@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv/pebblekv"
 )
 
@@ -38,12 +41,29 @@ func (n *Node) openCaches() {
 
 // StorageStats returns figures about the instances on this node's disk.
 func (n *Node) StorageStats() diskstate.NodeStats {
-	n.mu.Lock()
-	machines := maps.Clone(n.machines)
-	n.mu.Unlock()
 	stats := diskstate.NodeStats{Stores: n.states.Stats(), Shards: map[uint32]diskstate.Stats{}}
-	for id, m := range machines {
+	for id, m := range n.openMachines() {
 		stats.Shards[id] = m.Stats()
 	}
 	return stats
+}
+
+// openMachines returns the states on disk that are open, by shard.
+func (n *Node) openMachines() map[uint32]*diskstate.Machine {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return maps.Clone(n.machines)
+}
+
+// storageAlarms returns a sentence for each thing that is about to stop the shards of a node, although they still run.
+func storageAlarms(machines map[uint32]*diskstate.Machine, limit filesys.Limit) (alarms []string) {
+	if err := limit.Check(len(machines)); err != nil {
+		alarms = append(alarms, "it may run out of open files, and will not start again like this: "+err.Error())
+	}
+	for _, id := range slices.Sorted(maps.Keys(machines)) {
+		if err := machines[id].Unwritable(); err != nil { // the cause is mostly the same for all
+			return append(alarms, fmt.Sprintf("shard %d cannot write its instances, and waits once they fill its cache: %v", id, err))
+		}
+	}
+	return alarms
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -30,6 +31,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	if n.cfg.Alarms != nil {
 		resp.Alarms = append(resp.Alarms, n.cfg.Alarms()...)
 	}
+	resp.Alarms = append(resp.Alarms, storageAlarms(n.openMachines(), filesys.OpenFiles())...)
 	if asked(store.CatalogGroup) {
 		_, leading := n.catalog.group.Leading()
 		if alarm := n.stuckSplit(); alarm != "" && (leading || n.catalog.group.Status().Leader == "") {

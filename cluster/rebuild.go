@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -55,7 +56,7 @@ func (n *Node) mendLoop(ctx context.Context) {
 	}
 }
 
-// failedStates returns the shards that are placed here and do not run because of their state, each with the cause.
+// failedStates returns the shards that are placed here and do not run because of their state or of a shortage, each with the cause.
 func (n *Node) failedStates() map[uint32]error {
 	n.mu.Lock()
 	failed, replicas := maps.Clone(n.refused), maps.Clone(n.replicas)
@@ -64,7 +65,9 @@ func (n *Node) failedStates() map[uint32]error {
 		failed[id] = r.group.Status().Halted
 	}
 	maps.DeleteFunc(failed, func(id uint32, err error) bool {
-		return !errors.Is(err, diskstate.ErrDamaged) && !errors.Is(err, diskstate.ErrUnavailable) || !n.placedHere(id)
+		// retryUnfinished has the replicas that have not closed, or are half deleted.
+		short := filesys.Shortage(err) && !errors.As(err, new(*unfinishedError))
+		return !errors.Is(err, diskstate.ErrDamaged) && !errors.Is(err, diskstate.ErrUnavailable) && !short || !n.placedHere(id)
 	})
 	return failed
 }

@@ -3,6 +3,7 @@ package local
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -85,5 +86,9 @@ func (e *engine) checkReads(err error) error {
 	if err := e.checkOpen(); err != nil { // Close has ended the read
 		return clientError(err)
 	}
-	return clientError(&fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: e.state.Err().Error() + ": restore the directory from a copy"})
+	remedy := "; then open the directory again"
+	if errors.Is(e.state.Err(), diskstate.ErrDamaged) {
+		remedy = ": restore the directory from a copy"
+	}
+	return clientError(&fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: e.state.Err().Error() + remedy})
 }

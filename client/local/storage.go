@@ -19,6 +19,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv/pebblekv"
 )
 
@@ -106,6 +107,9 @@ type disk struct {
 func openDisk(dir string, log *slog.Logger) (_ *disk, err error) {
 	d := &disk{}
 	defer d.recover(&err)
+	if err := filesys.OpenFiles().Check(1); err != nil {
+		return nil, err
+	}
 	marked, err := claim(dir)
 	if err != nil {
 		return nil, err
@@ -118,6 +122,7 @@ func openDisk(dir string, log *slog.Logger) (_ *disk, err error) {
 	cache := pebble.NewCache(2 << 20) // the log is read only by Open
 	defer cache.Unref()
 	opts := pebble.Options{Cache: cache, FormatMajorVersion: pebbleFormat, MemTableSize: 8 << 20, Logger: logger{log}, Lock: d.lock}
+	opts.FS, opts.MaxOpenFiles = filesys.Tolerant(vfs.Default), filesys.OpenFiles().LogTables()
 	if !marked {
 		err = adopt(dir, opts)
 	}
@@ -163,7 +168,9 @@ func claim(dir string) (marked bool, err error) {
 	if len(names) == 0 {
 		return true, mark(dir)
 	}
-	if store, err := pebble.Peek(dir, vfs.Default); err != nil || !store.Exists {
+	if store, err := pebble.Peek(dir, vfs.Default); filesys.Shortage(err) {
+		return false, err
+	} else if err != nil || !store.Exists {
 		return false, errForeign
 	}
 	return false, nil

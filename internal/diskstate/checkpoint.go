@@ -65,6 +65,14 @@ func (m *Machine) Checkpoint(ctx context.Context) error {
 	}
 }
 
+// Unwritable returns why the last checkpoint has failed, or nil. The machine tries again by itself.
+func (m *Machine) Unwritable() error {
+	if err := m.unwritable.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
 // writeLoop makes the writes that may take long, so that no caller has to wait for them beyond its own deadline.
 func (m *Machine) writeLoop() {
 	var retry, sweep <-chan time.Time
@@ -102,9 +110,11 @@ func (m *Machine) writeLoop() {
 		}
 		if err == nil {
 			retry, pause = nil, firstRetry
+			m.unwritable.Store(nil)
 			m.written.Fire()
 			continue
 		}
+		m.unwritable.Store(&err)
 		m.warn("could not write changed instances to disk: the shard tries again, and waits if they fill its cache", err)
 		retry, pause = time.After(pause), min(2*pause, lastRetry)
 	}

@@ -16,6 +16,7 @@ import (
 	"syscall"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv"
 	"github.com/spexio/spex/internal/kv/pebblekv"
 	"github.com/spexio/spex/internal/signal"
@@ -73,6 +74,8 @@ type Machine struct {
 	kept atomic.Int64
 	// written wakes those who wait for room in the cache.
 	written signal.Broadcast
+	// unwritable is why the last checkpoint has failed, or nil.
+	unwritable atomic.Pointer[error]
 	// owned is set when the directory names its owner. After Open, only writeLoop uses it.
 	owned bool
 
@@ -120,6 +123,9 @@ func Open(o Options) (*Machine, error) {
 }
 
 func (m *Machine) errorOf(kind, err error) error {
+	if filesys.Shortage(err) {
+		return fmt.Errorf("%w: %s: %w; %s", ErrUnavailable, m.opts.Dir, err, filesys.Remedy(err))
+	}
 	return fmt.Errorf("%w: %s: %w", kind, m.opts.Dir, err)
 }
 

@@ -79,7 +79,7 @@ func (m *Machine) load(r io.Reader) error {
 	case in.err != nil:
 		return m.errorOf(ErrUnavailable, in.err)
 	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
-		return m.errorOf(ErrUnavailable, fmt.Errorf("its disk is full: make room there: %w", err))
+		return m.errorOf(ErrUnavailable, fmt.Errorf("its disk is full: %w", err))
 	case errors.As(err, new(syscall.Errno)) || errors.Is(err, pebblekv.ErrDamaged): // of the new store: the old one is as it was
 		return m.errorOf(ErrUnavailable, err)
 	case err != nil:

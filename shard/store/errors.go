@@ -3,6 +3,8 @@ package store
 import (
 	"errors"
 	"fmt"
+
+	"github.com/spexio/spex/internal/filesys"
 )
 
 // Reasons for which a directory or a replica is refused on open, and for which a write
@@ -89,6 +91,22 @@ func (e *RefusedError) Unwrap() []error {
 		return []error{e.Reason}
 	}
 	return []error{e.Reason, e.Cause}
+}
+
+// unlessShortage returns the refusal, or a plain error if its cause says nothing about the files.
+func (e *RefusedError) unlessShortage() error {
+	if filesys.Shortage(e.Cause) {
+		return fmt.Errorf("%s cannot be used at present: %w; %s", e.Path, e.Cause, filesys.Remedy(e.Cause))
+	}
+	return e
+}
+
+// asDamage adds the kind of damage to the error of a read, unless that is a shortage.
+func asDamage(kind, err error) error {
+	if filesys.Shortage(err) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", kind, err)
 }
 
 // EntryError names a log entry that is damaged, or that was not written because it was

@@ -326,7 +326,7 @@ func (g *Group) createBolt(path string, m manifest) (db *raftboltdb.BoltStore, e
 }
 
 func (g *Group) refuse(reason error, path, problem string, cause error, mend string) error {
-	return &RefusedError{Reason: reason, Group: int64(g.id), Path: path, Problem: problem, Cause: cause, Mend: mend}
+	return (&RefusedError{Reason: reason, Group: int64(g.id), Path: path, Problem: problem, Cause: cause, Mend: mend}).unlessShortage()
 }
 
 // openLog reads the log and checks it against the term and the snapshot.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spexio/spex/internal/filesys"
 )
 
 // latch holds the first failure of any write of a Store. raft goes on after an error of
@@ -34,6 +36,9 @@ func (l *latch) failed() error {
 
 // fail records err. If it is the first failure, fail calls onFatal.
 func (l *latch) fail(err error) {
+	if filesys.Shortage(err) {
+		err = fmt.Errorf("%w; %s", err, filesys.Remedy(err))
+	}
 	l.mu.Lock()
 	first := l.err == nil
 	if first {

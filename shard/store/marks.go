@@ -16,6 +16,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/signal"
 )
 
@@ -86,9 +87,10 @@ func openMarks(dir string, o Options, l *latch) (*marks, error) {
 	if m.fs == nil {
 		m.fs = vfs.Default
 	}
+	m.fs = filesys.Tolerant(m.fs)
 	if err := m.read(); err != nil {
-		return nil, &RefusedError{Reason: ErrMarks, Group: -1, Path: m.path, Cause: err, Mend: mendReplica,
-			Problem: "the file records how far the logs were on disk"}
+		return nil, (&RefusedError{Reason: ErrMarks, Group: -1, Path: m.path, Cause: err, Mend: mendReplica,
+			Problem: "the file records how far the logs were on disk"}).unlessShortage()
 	}
 	go m.run()
 	return m, nil

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/spexio/spex/internal/filesys"
 )
 
 // Pebble's memory on a node is the block cache (Options.CacheBytes) and at most
@@ -42,13 +44,14 @@ func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 		FormatMajorVersion:          pebbleFormat,
 		MemTableSize:                o.memTableBytes,
 		MemTableStopWritesThreshold: memTableCount,
+		MaxOpenFiles:                filesys.OpenFiles().LogTables(),
 		Logger:                      logger,
 		EventListener:               logger.events(),
 	}
 	if opts.FS == nil {
 		opts.WithFSDefaults() // the disk, whose slow operations Pebble reports
 	}
-	fs := &recyclingFS{FS: opts.FS}
+	fs := &recyclingFS{FS: filesys.Tolerant(opts.FS)}
 	opts.FS = fs
 	db, err := pebble.Open(dir, opts)
 	if err != nil {

@@ -161,7 +161,7 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 			err = io.ErrUnexpectedEOF
 		}
 		if err != nil && err != io.EOF {
-			r.err = fmt.Errorf("%w: %w", ErrSnapshotDamaged, err)
+			r.err = asDamage(ErrSnapshotDamaged, err)
 			return 0, r.err
 		}
 	}
@@ -169,7 +169,7 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 		return n, nil
 	}
 	if err := r.checkTrailer(); err != nil {
-		r.err = fmt.Errorf("%w: %w", ErrSnapshotDamaged, err)
+		r.err = asDamage(ErrSnapshotDamaged, err)
 		return 0, r.err
 	}
 	r.err = io.EOF

@@ -287,7 +287,7 @@ func (s *snapshotStore) open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 }
 
 func (s *snapshotStore) damaged(id string, err error) error {
-	return fmt.Errorf("group %d, %s: %w: %w", s.g.id, s.path(id), ErrSnapshotDamaged, err)
+	return fmt.Errorf("group %d, %s: %w", s.g.id, s.path(id), asDamage(ErrSnapshotDamaged, err))
 }
 
 // removeLeftovers removes everything except the recorded snapshot: temporary directories

@@ -140,8 +140,8 @@ func Open(dir string, o Options) (*Store, error) {
 	}
 	lock, err := vfs.Default.Lock(filepath.Join(dir, "LOCK"))
 	if err != nil {
-		return nil, &RefusedError{Reason: ErrInUse, Group: -1, Path: dir, Problem: "its lock is held", Cause: err,
-			Mend: "stop the other process, or start with another data directory"}
+		return nil, (&RefusedError{Reason: ErrInUse, Group: -1, Path: dir, Problem: "its lock is held", Cause: err,
+			Mend: "stop the other process, or start with another data directory"}).unlessShortage()
 	}
 	s := &Store{dir: dir, opts: o, lock: lock, groups: map[uint32]*Group{}, opening: map[uint32]chan struct{}{}, recent: newRecentEntries(o.recentBytes),
 		latch: &latch{log: o.Logger, onFatal: o.OnFatal, deadline: o.WriteDeadline}}

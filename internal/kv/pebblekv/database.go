@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv"
 )
 
@@ -71,6 +72,7 @@ func (sh *Shared) openDatabase(h *health, name string, create bool) (*database, 
 		d.turn.Unregister()
 		return nil, errors.Join(h.judge(err), d.lock.Close())
 	}
+	sh.databases.Add(1)
 	return d, nil
 }
 
@@ -123,6 +125,7 @@ func (d *database) release() error {
 	if d.users.Add(-1) > 0 {
 		return nil
 	}
+	d.shared.databases.Add(-1)
 	d.turn.stop()
 	d.background.close()
 	d.iterators.reset()
@@ -218,5 +221,11 @@ func (l logger) Fatalf(format string, args ...any) {
 	if l.files.creating.Load() {
 		return // Pebble also returns the error, and the generation is given up
 	}
-	_ = l.db.fail(fmt.Errorf(format, args...))
+	cause := fmt.Errorf(format, args...)
+	for _, arg := range args {
+		if err, ok := arg.(error); ok && filesys.Shortage(err) { // the format has only its text
+			cause = err
+		}
+	}
+	_ = l.db.fail(cause)
 }

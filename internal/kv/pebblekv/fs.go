@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv"
 )
 
@@ -24,10 +25,11 @@ const (
 // guardedFS stands between a database and the file system, because Pebble expects the process to end when it cannot
 // write its manifest.
 //
-//   - On a full disk, a change of the manifest waits for room.
+//   - A change of the manifest waits for the end of a shortage, such as a full disk.
 //   - Once the store is damaged, no file is added or removed, as if the process had ended.
 //   - Once the store is closing, tables cannot be written, which ends a running compaction.
 //   - The write-ahead log, which Pebble creates even if it is disabled, stays empty and costs no sync.
+//   - The directory is open once, and not once for each part of Pebble: a node may have a thousand databases.
 type guardedFS struct {
 	vfs.FS
 	*health
@@ -40,6 +42,11 @@ type guardedFS struct {
 	creating atomic.Bool
 	// witness is the path of the file that says how much of the manifest is synced, or "".
 	witness string
+
+	mu sync.Mutex // guards the fields below
+	// self is dir, which is open while it has users.
+	self  vfs.File
+	users int
 }
 
 // finishOpening makes up for the syncs that were left out.
@@ -73,15 +80,14 @@ func (g *guardedFS) isManifest(name string) bool {
 	return g.PathDir(name) == g.dir && (strings.HasPrefix(base, manifestPrefix) || strings.HasPrefix(base, markerPrefix))
 }
 
-// change makes a change of the files, unless the store is damaged. A patient one is repeated while the disk is full.
+// change makes a change of the files, unless the store is damaged. A patient one is repeated during a shortage.
 func (g *guardedFS) change(patient bool, do func() error) error {
 	for {
 		if err := g.Err(); err != nil {
 			return err
 		}
 		err := do()
-		full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EMFILE)
-		if !full || !patient || !g.opened.Load() || !g.sleep(retryPause) {
+		if !filesys.Shortage(err) || !patient || !g.opened.Load() || !g.sleep(retryPause) {
 			return err
 		}
 	}
@@ -96,7 +102,9 @@ func (g *guardedFS) Create(name string, category vfs.DiskWriteCategory) (f vfs.F
 	switch {
 	case err != nil:
 		return nil, err
-	case strings.HasSuffix(name, logSuffix), g.creating.Load() && strings.HasPrefix(g.PathBase(name), markerPrefix):
+	case strings.HasSuffix(name, logSuffix):
+		return emptyFile{vfs.NewMemFile(nil)}, f.Close()
+	case g.creating.Load() && strings.HasPrefix(g.PathBase(name), markerPrefix):
 		return emptyFile{f}, nil
 	case manifest:
 		return &manifestFile{File: f, fs: g, name: g.PathBase(name)}, nil
@@ -111,11 +119,32 @@ func (g *guardedFS) Remove(name string) error {
 }
 
 func (g *guardedFS) OpenDir(name string) (vfs.File, error) {
-	f, err := g.FS.OpenDir(name)
-	if err != nil {
-		return nil, err
+	if name != g.dir {
+		f, err := g.FS.OpenDir(name)
+		if err != nil {
+			return nil, err
+		}
+		return directory{f, g, f.Close}, nil
 	}
-	return directory{f, g}, nil
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.users == 0 {
+		var err error
+		if g.self, err = g.FS.OpenDir(name); err != nil {
+			return nil, err
+		}
+	}
+	g.users++
+	return directory{g.self, g, sync.OnceValue(g.leaveDir)}, nil
+}
+
+func (g *guardedFS) leaveDir() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.users--; g.users > 0 {
+		return nil
+	}
+	return g.self.Close()
 }
 
 type manifestFile struct {
@@ -219,10 +248,13 @@ func (emptyFile) SyncData() error                { return nil }
 
 type directory struct {
 	vfs.File
-	fs *guardedFS
+	fs    *guardedFS
+	close func() error
 }
 
-// Sync records a failure as damage and hides it from Pebble, which may panic at it.
+func (d directory) Close() error { return d.close() }
+
+// Sync records a failure as the end of the store, and hides it from Pebble, which may panic at it.
 func (d directory) Sync() error {
 	if d.fs.creating.Load() {
 		return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv"
 )
 
@@ -38,7 +39,8 @@ func newHealth(dir string) *health {
 	return h
 }
 
-// Err returns the damage that was found, by a call or in the background, or nil.
+// Err returns why the store cannot go on, or nil. That is damage, found by a call or in the background, or else a shortage at a
+// point from which Pebble has no way back. After a shortage the store can be opened again.
 func (h *health) Err() error {
 	if err := h.damage.Load(); err != nil {
 		return *err
@@ -49,9 +51,12 @@ func (h *health) Err() error {
 // Failed returns a channel that is closed when Err is set.
 func (h *health) Failed() <-chan struct{} { return h.sound.Done() }
 
-// fail records damage, and returns the first that was recorded.
+// fail ends the use of the store, and returns the first cause that was recorded.
 func (h *health) fail(cause error) error {
 	err := fmt.Errorf("%w: %s: %w", ErrDamaged, h.dir, cause)
+	if filesys.Shortage(cause) {
+		err = h.plain(cause)
+	}
 	if h.damage.CompareAndSwap(nil, &err) {
 		h.markFailed()
 	}
@@ -92,6 +97,8 @@ func (h *health) plain(err error) error {
 func isDamage(err error) bool {
 	var errno syscall.Errno
 	switch {
+	case filesys.Shortage(err):
+		return false
 	case pebble.IsCorruptionError(err), errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.EIO):
 		return true
 	case errors.As(err, &errno), errors.Is(err, kv.ErrClosed), errors.Is(err, errReplaced):

@@ -45,9 +45,9 @@ func (p *iterators) take(db *pebble.DB) (it *pebble.Iterator, epoch uint64, err 
 	return it, epoch, err
 }
 
-func (p *iterators) put(it *pebble.Iterator, epoch uint64) error {
+func (p *iterators) put(it *pebble.Iterator, epoch uint64, mayKeep bool) error {
 	p.mu.Lock()
-	keep := it.Error() == nil && epoch == p.epoch && len(p.idle) < idleIterators
+	keep := mayKeep && it.Error() == nil && epoch == p.epoch && len(p.idle) < idleIterators
 	if keep {
 		p.idle = append(p.idle, it)
 	}
@@ -91,7 +91,7 @@ func (s *Store) Get(keys [][]byte, found func(int, []byte)) error {
 			return err
 		}
 		err = get(it, keys, found)
-		return errors.Join(err, d.iterators.put(it, epoch))
+		return errors.Join(err, d.iterators.put(it, epoch, d.shared.limit.AllowsIdleReaders(int(d.shared.databases.Load()))))
 	})
 }
 

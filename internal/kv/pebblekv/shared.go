@@ -17,6 +17,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/spexio/spex/internal/filesys"
 )
 
 const (
@@ -25,8 +27,6 @@ const (
 	format = pebble.FormatValueSeparation
 	// defaultCacheBytes is the block cache if the options name none.
 	defaultCacheBytes = 32 << 20
-	// openTables bounds the file descriptors of all stores together.
-	openTables = 2048
 	// stallDepth is the number of overlapping tables in level 0 at which Write waits. Compactions begin at a quarter of it.
 	stallDepth = 24
 	// manifestBytes is the size from which Pebble considers a new manifest.
@@ -58,18 +58,23 @@ type Shared struct {
 	files       *pebble.FileCache
 	compactions *scheduler
 	gate        gate
+	limit       filesys.Limit
+	// databases counts the open ones.
+	databases atomic.Int32
 
 	writes, written, compacted, waited atomic.Int64
 }
 
 // NewShared returns the common part of a set of stores. The caller closes it.
 func NewShared(o Options) *Shared {
+	limit := filesys.OpenFiles()
 	return &Shared{
-		fs:          cmp.Or(o.FS, vfs.Default),
+		fs:          filesys.Tolerant(cmp.Or(o.FS, vfs.Default)),
+		limit:       limit,
 		spare:       o.Spare,
 		log:         cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
 		cache:       pebble.NewCache(cmp.Or(o.CacheBytes, defaultCacheBytes)),
-		files:       pebble.NewFileCache(min(runtime.GOMAXPROCS(0), 8), openTables),
+		files:       pebble.NewFileCache(min(runtime.GOMAXPROCS(0), 8), limit.StateTables()),
 		compactions: &scheduler{free: max(2, runtime.GOMAXPROCS(0)/2)},
 	}
 }

@@ -95,8 +95,8 @@ func (s *Store) exclusively(do func() error) error {
 	return do()
 }
 
-// Write implements kv.Store. It waits while compactions are far behind. After an error that does not wrap ErrDamaged, the
-// store is as before.
+// Write implements kv.Store. It waits while compactions are far behind. After an error, the store is as before unless Err
+// is set.
 func (s *Store) Write(b kv.Batch) error {
 	return s.call(func() error {
 		if d := s.db.Load(); d != nil {
