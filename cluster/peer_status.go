@@ -32,6 +32,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 		resp.Alarms = append(resp.Alarms, n.cfg.Alarms()...)
 	}
 	resp.Alarms = append(resp.Alarms, storageAlarms(n.openMachines(), filesys.OpenFiles())...)
+	resp.Alarms = append(resp.Alarms, n.reclaimer.alarms()...)
 	if asked(store.CatalogGroup) {
 		_, leading := n.catalog.group.Leading()
 		if alarm := n.stuckSplit(); alarm != "" && (leading || n.catalog.group.Status().Leader == "") {

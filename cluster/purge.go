@@ -12,7 +12,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
-	"github.com/spexio/spex/shard"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"
 )
 
@@ -21,8 +21,6 @@ const (
 	purgeEvery = time.Second
 	// purgeDelay is how long a purge waits for the end of a series of erasures, and after a failure.
 	purgeDelay = 10 * time.Second
-	// purgeTimeout bounds the compaction of the log store.
-	purgeTimeout = 10 * time.Minute
 )
 
 // purger removes from the files of a node what its replicas have erased. It stores nothing: the marks are part of the
@@ -108,49 +106,36 @@ func (p *purger) purge(ctx context.Context) error {
 		return err
 	}
 	before, _ := p.last()
-	ids := slices.Sorted(maps.Keys(marks))
-	errs := make([]error, len(ids))
-	var work sync.WaitGroup
-	for i, id := range ids {
-		if m := marks[id]; m.Index != 0 && m != before[id] {
-			work.Go(func() { errs[i] = p.clean(ctx, id, m) })
+	var errs []error
+	fail := func(id uint32, err error) {
+		marks[id], errs = before[id], append(errs, fmt.Errorf("clean the files of group %d: %w", id, err))
+	}
+	var jobs []*cleaning
+	for _, id := range slices.Sorted(maps.Keys(marks)) {
+		if m := marks[id]; m.Index == 0 || m == before[id] {
+			continue
+		} else if job := p.node.cleaningOf(id); job == nil || group(job.group) != m.group {
+			fail(id, errors.New("its replica is not open"))
+		} else {
+			job.through, jobs = m.Index, append(jobs, job)
 		}
 	}
-	work.Wait()
-	for i, id := range ids {
-		if errs[i] != nil {
-			marks[id], errs[i] = before[id], fmt.Errorf("clean the files of group %d: %w", id, errs[i])
+	if len(jobs) == 0 && maps.Equal(marks, before) {
+		return cmp.Or(errs...)
+	}
+	if err := cleanFiles(ctx, p.node.cfg.Store, jobs, p.node.spaceLevel() > typesv1.SpaceLevel_SPACE_LEVEL_OK); err != nil {
+		return err
+	}
+	for _, job := range jobs {
+		if job.err != nil {
+			fail(job.id, job.err)
 		}
 	}
-	if !maps.Equal(marks, before) {
-		ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
-		defer cancel()
-		if err := p.node.cfg.Store.Purge(ctx); err != nil {
-			return err
-		}
-		p.node.deviations.ForgetInstances()
-		p.mu.Lock()
-		p.purged = marks
-		p.mu.Unlock()
-	}
+	p.node.deviations.ForgetInstances()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.purged = marks
 	return cmp.Or(errs...)
-}
-
-func (p *purger) clean(ctx context.Context, id uint32, m replicaMark) error {
-	p.node.mu.Lock()
-	files, state := p.node.stores[id], p.node.machines[id]
-	p.node.mu.Unlock()
-	g, ok := m.group.(*shard.Group)
-	if !ok || files == nil {
-		return errors.New("its replica is not open")
-	}
-	if err := g.CutLog(ctx, m.Index); err != nil {
-		return err
-	}
-	if err := files.Purge(m.Index); err != nil || state == nil { // the catalog is in memory
-		return err
-	}
-	return state.Purge(ctx) // without a deadline: it may have to rewrite a large shard
 }
 
 // status returns the newest erasure of which all files are free.

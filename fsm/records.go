@@ -227,9 +227,23 @@ func (rs *records) remove(r *record) bool {
 }
 
 func (rs *records) touch(c *cached) {
-	c.ended = c.ended || c.open == nil || c.open.live == nil
+	if c.open == nil || c.open.live == nil {
+		c.ended = true
+		size := 1 // only the log has a record that was never stored
+		if c.stored.class != 0 {
+			size = max(c.size-cachedBytes, 1)
+		}
+		noteRemoved(rs.store, size)
+	}
 	if c.packed, c.changedAgain = "", true; !c.touched {
 		c.touched, rs.touched = true, append(rs.touched, c)
+	}
+}
+
+// noteRemoved tells a store on disk how much space it could give back. That changes no result.
+func noteRemoved(store kv.Store, bytes int) {
+	if r, ok := store.(kv.Reclaimer); ok {
+		r.NoteRemoved(bytes)
 	}
 }
 

@@ -45,16 +45,17 @@ func (s *Shard) Sweep() (more bool, err error) {
 	if c.sweepFrom == "" || waits {
 		return waits, nil
 	}
-	from, looked := []byte(c.sweepFrom), 0
+	from, looked, swept := []byte(c.sweepFrom), 0, 0
 	var batch kv.Batch
 	c.sweepFrom = ""
-	err = rs.store.Scan(from, []byte{0xff}, false, func(encoded, _ []byte) bool {
+	err = rs.store.Scan(from, []byte{0xff}, false, func(encoded, value []byte) bool {
 		if looked++; looked > rs.bounds.swept {
 			c.sweepFrom = string(encoded)
 			return false
 		}
 		if key, ok := identifierIn(encoded); ok && !c.slots.Owns(key) || encoded[0] == classKind && c.classes[binary.BigEndian.Uint32(encoded[1:])] == nil {
 			batch.Pairs = append(batch.Pairs, kv.Pair{Key: bytes.Clone(encoded)})
+			swept += len(encoded) + len(value)
 		}
 		return true
 	})
@@ -65,6 +66,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(contentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
 	batch.Pairs = slices.Insert(batch.Pairs, at, c.pair())
 	batch.Pairs[at].Removed = true // its earlier values name instances
+	noteRemoved(rs.store, swept)
 	if err := rs.store.Write(batch); err != nil {
 		return true, fmt.Errorf("delete the instances of other shards: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/spexio/spex/internal/diskstate"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -18,7 +19,7 @@ const (
 	snapshotRetryMax = time.Minute
 	// minTrailingLogs is the least number of entries that are kept although a snapshot
 	// covers them, however large the entries are.
-	minTrailingLogs = 128
+	minTrailingLogs = diskstate.TrailingEntries
 )
 
 // Snapshot takes a snapshot now and deletes the log entries that are no longer needed. It

@@ -46,7 +46,7 @@ func Await(ctx context.Context, c Config, log *slog.Logger) error {
 		}
 		if now := time.Now(); now.Sub(logged) >= waitingEvery {
 			logged = now
-			log.Error("the node cannot start yet: there is too little room on its disk. It starts as soon as there is enough", "directory", c.Dir, "space", u.String())
+			log.Error("the node cannot start yet: there is too little room on its disk. It starts as soon as there is enough, or with a lower --space-stop", "directory", c.Dir, "space", u.String())
 		}
 		select {
 		case <-pause.C:
@@ -61,7 +61,7 @@ type StoppedError struct{ Usage store.Usage }
 
 // Error returns why the shards are stopped, and the usage of the disk.
 func (e *StoppedError) Error() string {
-	return "stopped until there is room on the node's disk: " + e.Usage.String()
+	return "stopped until there is room on the node's disk: " + e.Usage.String() + "; make room, or restart the node with a lower --space-stop and delete instances"
 }
 
 // Group is the part of a Raft group that a Watch uses; see shard.Group.
@@ -186,7 +186,7 @@ func (w *Watch) measure() {
 	log := w.node.Log.With("space", u.String())
 	switch {
 	case now == stop:
-		log.Error("the disk is nearly full: the node stops its shards until there is room", "limit_percent", w.cfg.Limits.Stop)
+		log.Error("the disk is nearly full: the node stops its shards until there is room. Make room, or restart it with a lower --space-stop and delete instances", "limit_percent", w.cfg.Limits.Stop)
 	case now == typesv1.SpaceLevel_SPACE_LEVEL_LOW:
 		log.Warn("disk space is low: the node transfers its leaderships, and a shard refuses writes unless most of its voters have room", "limit_percent", w.cfg.Limits.Low)
 	case was != typesv1.SpaceLevel_SPACE_LEVEL_UNSPECIFIED:
@@ -313,7 +313,7 @@ func (w *Watch) refusal(voters []string) string {
 		}
 	}
 	return fmt.Sprintf("it takes no new data: %d of the %d nodes that hold it have less than %g %% of their disk free; "+
-		"reads and deletions go on; make room, and it takes data again", short, len(voters), w.cfg.Limits.Low)
+		"reads and deletions go on; delete instances or make room, and it takes data again", short, len(voters), w.cfg.Limits.Low)
 }
 
 // askPeers asks nodes about their disks, and returns which of them answered.

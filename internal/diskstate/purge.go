@@ -15,8 +15,17 @@ func (m *Machine) Purge(ctx context.Context) error {
 			return err
 		}
 	}
+	store := m.store.Load()
+	removed := store.Removed()
 	if err := m.Checkpoint(ctx); err != nil {
 		return err
 	}
-	return m.store.Load().Purge(ctx)
+	if err := store.Purge(ctx); err != nil {
+		return err
+	}
+	return store.Reclaimed(removed)
 }
+
+// Removed returns about how many bytes of instances, before compression, were removed since the last Purge. It survives a restart,
+// and does not wait.
+func (m *Machine) Removed() int64 { return m.store.Load().Removed() }

@@ -25,6 +25,9 @@ const (
 	MarkerBytes = len(markerMagic) + 8
 )
 
+// TrailingEntries is the least number of entries that the log of a replica keeps although a snapshot covers them.
+const TrailingEntries = 128
+
 // HeaderBytes is more than the first record of a full snapshot takes.
 const HeaderBytes = 64 << 10
 

@@ -81,6 +81,9 @@ func (m *Machine) Sweep() {
 	}
 }
 
+// Unswept reports whether the store may still have records of other slots.
+func (m *Machine) Unswept() bool { return m.shard.Unswept() }
+
 // sweepSome deletes some records of other slots, if it is the machine's turn. The result fires when the next ones are due, and is
 // nil if none are left.
 func (m *Machine) sweepSome() <-chan time.Time {

@@ -8,7 +8,7 @@ const (
 	baseFiles, replicaFiles = 128, 6
 	// maxStateTables and maxLogTables bound the open tables under a high limit.
 	maxStateTables, maxLogTables = 2048, 1000
-	// readerFiles is the part of the limit that a store needs to keep readers between two reads. They hold a table of each level open.
+	// readerFiles is the part of the limit that the readers of a store need. Each holds a table of each level open.
 	readerFiles = 64
 
 	raiseLimit = "raise the limit of open files: `ulimit -n 65536` in the shell that starts the process, `LimitNOFILE=65536` in a systemd unit, " +
@@ -32,10 +32,13 @@ func (l Limit) Check(replicas int) error {
 }
 
 // StateTables returns how many tables the stores of instances may keep open together.
-func (l Limit) StateTables() int { return min(max(int(l)/5, 16), maxStateTables) }
+func (l Limit) StateTables() int { return min(max(int(l)/8, 16), maxStateTables) }
 
 // LogTables returns how many tables the store of the logs may keep open.
 func (l Limit) LogTables() int { return min(max(int(l)/16, 16), maxLogTables) }
 
-// AllowsIdleReaders reports whether so many stores may keep readers between two reads.
-func (l Limit) AllowsIdleReaders(stores int) bool { return int(l)/readerFiles >= stores }
+// AllowsReaders reports whether so many stores may all read at once, and keep their readers for the next time.
+func (l Limit) AllowsReaders(stores int) bool { return int(l)/readerFiles >= stores }
+
+// Readers returns how many stores may read at once otherwise.
+func (l Limit) Readers() int { return max(int(l)/readerFiles/4, 2) }

@@ -37,6 +37,12 @@ type View interface {
 	Close() error
 }
 
+// Reclaimer is a Store in whose files removed values stay until it is told to clear them.
+type Reclaimer interface {
+	// NoteRemoved says that a coming batch removes about so many bytes. It does not wait.
+	NoteRemoved(bytes int)
+}
+
 // Store is an ordered map. It is safe for concurrent use, with one writer at a time. No key is empty or begins with 0xff, and
 // keys with different first bytes are of different kinds.
 type Store interface {

@@ -32,6 +32,8 @@ type pebbleDB struct {
 	dir string
 	fs  *recyclingFS
 	log *pebbleLogger
+	// purging is held by the running purge.
+	purging chan struct{}
 }
 
 func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
@@ -57,7 +59,7 @@ func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the log store %s: %w", dir, err)
 	}
-	return &pebbleDB{DB: db, dir: dir, fs: fs, log: logger}, nil
+	return &pebbleDB{DB: db, dir: dir, fs: fs, log: logger, purging: make(chan struct{}, 1)}, nil
 }
 
 // commit fills a batch, commits it and returns when it is on disk. If Pebble calls

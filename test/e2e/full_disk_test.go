@@ -32,7 +32,7 @@ func smallDisk(t *testing.T, nd *node) {
 	}
 	err := syscall.Mount("tmpfs", nd.dir, "tmpfs", 0, fmt.Sprintf("size=%dm", diskMiB))
 	if errors.Is(err, syscall.EPERM) {
-		t.Skip("cannot mount a small disk: that needs root, and a container that allows it")
+		t.Skip("NOT TESTED: a small disk, which needs root, and a container that allows it")
 	}
 	if err != nil {
 		t.Fatalf("mount a tmpfs: %v", err)

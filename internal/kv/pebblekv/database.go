@@ -38,6 +38,8 @@ type database struct {
 	manifest atomic.Uint64
 	// These belong to the writer. duringPurge is the part of removals that came after the last purge began.
 	removals, duringPurge removals
+	// removed is the value of removedKey.
+	removed atomic.Int64
 
 	mu sync.Mutex // guards the fields below
 	// compacted is closed and replaced after each compaction.
@@ -57,7 +59,7 @@ func (sh *Shared) openDatabase(h *health, name string, create bool) (*database, 
 		ready: make(chan struct{}), compacted: make(chan struct{}),
 	}
 	d.users.Store(1)
-	d.turn = &turn{scheduler: sh.compactions, done: d.afterCompaction}
+	d.turn = &turn{scheduler: sh.compactions, done: d.afterCompaction, spare: sh.spare}
 	defer close(d.ready)
 	if create {
 		if err := makeDir(sh.fs, d.path); err != nil {
@@ -160,6 +162,7 @@ func (d *database) compactionEnd(info pebble.CompactionInfo) {
 	}
 	d.failing.Store(false)
 	if !strings.HasSuffix(info.Reason, "move") {
+		d.turn.succeeded()
 		for _, table := range info.Output.Tables {
 			d.shared.compacted.Add(int64(table.Size))
 		}

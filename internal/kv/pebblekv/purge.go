@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// purgeSliceBytes is how much of the last level a purge rewrites at a time, and so the free space that it needs.
+	// purgeSliceBytes is how much of the last level a purge rewrites at a time, unless the disk has less than twice that to spare.
 	purgeSliceBytes = 128 << 20
 	// purgePoll is the first pause between two looks at files that are to disappear.
 	purgePoll = 5 * time.Millisecond
@@ -96,6 +96,7 @@ func (p purge) run(ctx context.Context) error {
 
 // rewrite clears the live tables of what was removed.
 func (p purge) rewrite(ctx context.Context, todo removals) error {
+	p.d.turn.resume() // a compaction that lacked room may fit without what was removed
 	for _, key := range todo {
 		bounds := [][]byte{key, successor(key)}
 		if len(key) == 1 {
@@ -115,7 +116,7 @@ func (p purge) rewrite(ctx context.Context, todo removals) error {
 	}
 	return p.exclusively(func() error {
 		own := pebble.KeyRange{Start: []byte{ownKind}, End: []byte{ownKind, ownKind}}
-		err := p.d.ingest(own, tableOf(p.d.duringPurge.pair()))
+		err := p.d.ingest(own, ownTable(p.d.duringPurge, p.d.removed.Load()))
 		if err == nil {
 			p.d.removals = p.d.duringPurge
 		}
@@ -125,7 +126,7 @@ func (p purge) rewrite(ctx context.Context, todo removals) error {
 
 func successor(key []byte) []byte { return append(bytes.Clone(key), 0) }
 
-// slice returns keys that cut a kind into parts of about purgeSliceBytes.
+// slice returns keys that cut a kind into the parts that are rewritten at a time.
 func (p purge) slice(kind byte) ([][]byte, error) {
 	bounds, end := [][]byte{{kind}}, []byte{kind + 1}
 	tables, err := p.d.pebble.SSTables(pebble.WithKeyRangeFilter(bounds[0], end))
@@ -133,8 +134,12 @@ func (p purge) slice(kind byte) ([][]byte, error) {
 		return nil, err
 	}
 	var size uint64
+	most := uint64(purgeSliceBytes)
+	if spare := p.shared.spare; spare != nil {
+		most = min(most, spare()/2)
+	}
 	for _, t := range tables[levels-1] {
-		if size += t.Size; size >= purgeSliceBytes && t.Largest.UserKey[0] == kind && len(t.Largest.UserKey) > 1 {
+		if size += t.Size; size >= most && t.Largest.UserKey[0] == kind && len(t.Largest.UserKey) > 1 {
 			bounds, size = append(bounds, t.Largest.UserKey), 0
 		}
 	}

@@ -86,18 +86,22 @@ func (s *Store) read(do func(*database) error) error {
 // Get implements kv.Reader.
 func (s *Store) Get(keys [][]byte, found func(int, []byte)) error {
 	return s.read(func(d *database) error {
+		defer d.shared.gets.leave(d.shared.gets.enter(d.shared))
 		it, epoch, err := d.iterators.take(d.pebble)
 		if err != nil {
 			return err
 		}
 		err = get(it, keys, found)
-		return errors.Join(err, d.iterators.put(it, epoch, d.shared.limit.AllowsIdleReaders(int(d.shared.databases.Load()))))
+		return errors.Join(err, d.iterators.put(it, epoch, !d.shared.scarce()))
 	})
 }
 
 // Scan implements kv.Reader.
 func (s *Store) Scan(from, to []byte, backward bool, visit func(key, value []byte) bool) error {
-	return s.read(func(d *database) error { return scan(d.pebble.NewIter, from, to, backward, visit) })
+	return s.read(func(d *database) error {
+		defer d.shared.scans.leave(d.shared.scans.enter(d.shared))
+		return scan(d.pebble.NewIter, from, to, backward, visit)
+	})
 }
 
 func get(it *pebble.Iterator, keys [][]byte, found func(int, []byte)) error {

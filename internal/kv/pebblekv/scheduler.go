@@ -1,6 +1,7 @@
 package pebblekv
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -23,6 +24,8 @@ type turn struct {
 	db pebble.DBForCompaction
 	// done is called after each compaction, without any lock.
 	done func()
+	// spare is Options.Spare.
+	spare func() uint64
 	// offers counts the goroutines that are about to call db.
 	offers sync.WaitGroup
 
@@ -30,6 +33,8 @@ type turn struct {
 	stopped bool
 	// pause is set for a while after a failure, since Pebble would try again at once.
 	pause *time.Timer
+	// patience is the length of the last pause, or 0 if a compaction has succeeded since.
+	patience time.Duration
 }
 
 func (t *turn) Register(_ int, db pebble.DBForCompaction) { t.db = db }
@@ -50,19 +55,53 @@ func (t *turn) stop() {
 	t.waiting = slices.DeleteFunc(t.waiting, func(w *turn) bool { return w == t })
 }
 
-// backOff grants nothing for a while.
+// backOff grants nothing for a while. A compaction that does not fit writes all the spare room before it gives up. So where
+// that room is known, each pause is twice as long as the last, but ends when the room has grown.
 func (t *turn) backOff() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.pause != nil || t.stopped {
 		return
 	}
-	t.pause = time.AfterFunc(retryPause, func() {
+	t.patience = min(max(2*t.patience, retryPause), longestPause)
+	end, least := time.Now().Add(t.patience), uint64(math.MaxUint64)
+	var pause *time.Timer
+	pause = time.AfterFunc(retryPause, func() {
+		var room uint64
+		if t.spare != nil {
+			room = t.spare()
+		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
+		if least = min(least, room); t.pause != pause || t.stopped {
+			return
+		}
+		if t.spare != nil && time.Now().Before(end) && room-least <= least/4+spareMargin {
+			pause.Reset(retryPause)
+			return
+		}
 		t.pause = nil
 		t.grantLocked()
 	})
+	t.pause = pause
+}
+
+// succeeded makes the next pause a short one.
+func (t *turn) succeeded() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.patience = 0
+}
+
+// resume ends a pause.
+func (t *turn) resume() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.pause != nil {
+		t.pause.Stop()
+		t.pause = nil
+		t.grantLocked()
+	}
 }
 
 func (t *turn) TrySchedule() (bool, pebble.CompactionGrantHandle) {

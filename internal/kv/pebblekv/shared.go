@@ -33,6 +33,8 @@ const (
 	manifestBytes = 64 << 10
 	// retryPause is the time between two tries of background work that failed, for example on a full disk.
 	retryPause = time.Second
+	// longestPause is the most that the pause between failed compactions grows to.
+	longestPause = 5 * time.Minute
 )
 
 // Options configures what the stores of a process share.
@@ -60,7 +62,8 @@ type Shared struct {
 	gate        gate
 	limit       filesys.Limit
 	// databases counts the open ones.
-	databases atomic.Int32
+	databases            atomic.Int32
+	gets, scans, ingests places
 
 	writes, written, compacted, waited atomic.Int64
 }
@@ -71,6 +74,9 @@ func NewShared(o Options) *Shared {
 	return &Shared{
 		fs:          filesys.Tolerant(cmp.Or(o.FS, vfs.Default)),
 		limit:       limit,
+		gets:        make(places, limit.Readers()),
+		scans:       make(places, limit.Readers()),
+		ingests:     make(places, limit.Readers()),
 		spare:       o.Spare,
 		log:         cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
 		cache:       pebble.NewCache(cmp.Or(o.CacheBytes, defaultCacheBytes)),

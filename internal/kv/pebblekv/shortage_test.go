@@ -26,7 +26,7 @@ func TestAShortageIsNeverDamage(t *testing.T) {
 	for errno, hits := range map[syscall.Errno]func(errorfs.Op) bool{
 		syscall.EMFILE: opensFile,
 		syscall.ENFILE: opensFile,
-		syscall.ENOMEM: func(op errorfs.Op) bool { return op.Kind != errorfs.OpFileClose },
+		syscall.ENOMEM: func(op errorfs.Op) bool { return op.Kind != errorfs.OpFileClose && op.Kind != errorfs.OpGetDiskUsage },
 		syscall.ENOSPC: func(op errorfs.Op) bool {
 			return takesRoom(op) || op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData
 		},
@@ -37,12 +37,14 @@ func TestAShortageIsNeverDamage(t *testing.T) {
 				mem, before := damageable(t)
 				var ops atomic.Int64
 				began := time.Now()
-				sh := share(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+				// Without filesys.Tolerant: it would wait while Pebble holds a mutex, and the clock of the bubble would stand.
+				sh := share(t, mem)
+				sh.fs = errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 					if hits(op) && ops.Add(1) >= at && time.Since(began) < time.Minute {
 						return &fs.PathError{Op: "use", Path: op.Path, Err: errno}
 					}
 					return nil
-				})))
+				}))
 				s, err := sh.Open("/s")
 				if err == nil {
 					_, err = readAll(s)

@@ -21,6 +21,8 @@ type Store struct {
 	db atomic.Pointer[database]
 	// purger is held by the running Purge.
 	purger chan struct{}
+	// removed is the result of Removed.
+	removed atomic.Int64
 
 	// writer is the lock of whoever changes the files, and guards the fields below. It is a channel so that Close can
 	// interrupt the wait for it.
@@ -52,9 +54,10 @@ func (sh *Shared) Open(dir string) (*Store, error) {
 		return nil, err
 	}
 	s.db.Store(d)
-	if err := s.judge(d.loadRemovals()); err != nil {
+	if err := s.judge(errors.Join(d.loadRemovals(), d.loadRemoved())); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+	s.removed.Store(d.removed.Load())
 	return s, nil
 }
 
@@ -100,7 +103,7 @@ func (s *Store) exclusively(do func() error) error {
 func (s *Store) Write(b kv.Batch) error {
 	return s.call(func() error {
 		if d := s.db.Load(); d != nil {
-			if err := d.awaitCompactions(); err != nil {
+			if err := d.awaitCompactions(s.Removed() > d.removed.Load()); err != nil {
 				return err
 			}
 		}
@@ -111,7 +114,7 @@ func (s *Store) Write(b kv.Batch) error {
 			if err := s.createLocked(); err != nil {
 				return err
 			}
-			return s.db.Load().write(b)
+			return s.db.Load().write(b, s.Removed())
 		})
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv"
 )
 
@@ -24,13 +25,14 @@ const (
 	ownTableBytes = 1 << 20
 )
 
-// awaitCompactions waits while level 0 is too deep.
-func (d *database) awaitCompactions() error {
+// awaitCompactions waits while level 0 is too deep. A batch that removes something does not wait for compactions that lack
+// room: with it they need less.
+func (d *database) awaitCompactions(removes bool) error {
 	for {
 		d.mu.Lock()
-		compacted := d.compacted
+		compacted, short := d.compacted, filesys.Shortage(d.compactErr)
 		d.mu.Unlock()
-		if d.Err() != nil || d.depth() < stallDepth {
+		if d.Err() != nil || removes && short || d.depth() < stallDepth {
 			return d.Err()
 		}
 		began := time.Now()
@@ -44,14 +46,14 @@ func (d *database) awaitCompactions() error {
 		d.mu.Lock()
 		err := d.compactErr
 		d.mu.Unlock()
-		if err != nil {
+		if err != nil && !(removes && filesys.Shortage(err)) {
 			return d.judge(fmt.Errorf("compact: %w", err))
 		}
 	}
 }
 
-// write applies a batch. The caller is the only writer.
-func (d *database) write(b kv.Batch) error {
+// write applies a batch, and stores Store.Removed with it. The caller is the only writer.
+func (d *database) write(b kv.Batch, removed int64) error {
 	for i, p := range b.Pairs {
 		if len(p.Key) == 0 || p.Key[0] == ownKind || i > 0 && bytes.Compare(b.Pairs[i-1].Key, p.Key) >= 0 {
 			return fmt.Errorf("key %d of a batch is empty, reserved or out of order", i)
@@ -72,13 +74,14 @@ func (d *database) write(b kv.Batch) error {
 		tables = append(tables, tableOf(part...))
 	}
 	removals, changed := d.removals.with(pairs)
-	if changed {
-		tables = append(tables, tableOf(removals.pair()))
+	if changed || removed != d.removed.Load() {
+		tables = append(tables, ownTable(removals, removed))
 	}
 	if err := d.ingest(drop, tables...); err != nil {
 		return err
 	}
 	d.removals = removals
+	d.removed.Store(removed)
 	d.duringPurge, _ = d.duringPurge.with(pairs)
 	d.shared.writes.Add(1)
 	return nil
@@ -127,6 +130,7 @@ func tableOf(pairs ...kv.Pair) table {
 
 // ingest drops a range of keys, if it is valid, and adds tables, in one durable change. The caller is the only writer.
 func (d *database) ingest(drop pebble.KeyRange, tables ...table) (err error) {
+	defer d.shared.ingests.leave(d.shared.ingests.enter(d.shared))
 	files := d.shared.fs
 	var paths []string
 	defer func() {
