@@ -112,6 +112,20 @@ func TestACleaningThatDoesNotFitIsShownAndWaitsForMoreRemovals(t *testing.T) {
 	})
 }
 
+func TestALogThatCouldNotBeCutIsTriedAgain(t *testing.T) {
+	withReclaimer(t, typesv1.SpaceLevel_SPACE_LEVEL_LOW, func(s *fakeState, r *reclaimer, purges func(time.Duration) int64) {
+		s.fails.Store(true)
+		s.removed.Store(1)
+		purges(30 * time.Second)
+		s.removed.Store(0) // the state itself is clean
+		purges(time.Minute)
+		s.fails.Store(false)
+		if n := purges(time.Hour); n != 1 || r.alarms() != nil {
+			t.Errorf("%d further rounds, and the alarms %q", n, r.alarms())
+		}
+	})
+}
+
 func TestANodeThatHasStoppedItsShardsCleansItsLogsOnce(t *testing.T) {
 	withReclaimer(t, typesv1.SpaceLevel_SPACE_LEVEL_STOP, func(_ *fakeState, _ *reclaimer, purges func(time.Duration) int64) {
 		if n := purges(time.Hour); n != 1 {

@@ -69,10 +69,15 @@ func startFilled(t *testing.T, nodes int, prune time.Duration) *filledCluster {
 			return store.Usage{FreeBytes: uint64(free), TotalBytes: filledBytes}, nil
 		}
 	}})
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(strings.Join(c.log.level("WARN"), ""))
+		}
+	})
 	c.cl = c.Client()
 	gone := pingPong("gone")
 	if prune > 0 {
-		gone.PruneTimeout, gone.PrunableStates = durationpb.New(prune), []string{"left"}
+		gone.PruneTimeout, gone.PrunableStates = durationpb.New(prune), &typesv1.PrunableStates{Kind: typesv1.PrunableStates_KIND_ALL}
 	}
 	apply(t, c.cl, gone)
 	apply(t, c.cl, pingPong("kept"))
@@ -210,7 +215,7 @@ func TestShortNodesKeepTheLogForAReplicaThatIsAway(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		c.Relaunch(2)
 		c.AwaitReady(2)
-		c.awaitEmptied(0, 1, 2)
+		c.awaitEmptied(2)
 		if c.log.has("loaded a copy") {
 			t.Error("the replica has needed a copy")
 		}
