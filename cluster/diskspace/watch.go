@@ -18,6 +18,9 @@ import (
 // waitingEvery is how often Await logs that the node has too little space to start.
 const waitingEvery = 30 * time.Second
 
+// A disk with less than tightBytes above the limit at which shards stop is measured every tightPeriod.
+const tightBytes, tightPeriod = 256 << 20, 50 * time.Millisecond
+
 // Await returns when there is enough space to open the node's storage. If there is too little, it
 // first deletes the reserve, and then waits. Waiting is better than a start that fails on the full
 // disk again and again.
@@ -156,10 +159,32 @@ func (w *Watch) Run(ctx context.Context) {
 				w.handAway(ctx, away)
 			})
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if !w.awaitRound(ctx, ticker.C) {
 			return
+		}
+	}
+}
+
+// awaitRound waits for a tick, and returns false if ctx ends first. Where writers could take the node past both limits until then, it
+// measures in between, and returns as soon as the disk is short.
+func (w *Watch) awaitRound(ctx context.Context, tick <-chan time.Time) bool {
+	for {
+		var soon <-chan time.Time
+		w.mu.Lock()
+		level := w.level
+		if level == typesv1.SpaceLevel_SPACE_LEVEL_OK && w.cfg.Limits.Spare(w.usage.FreeBytes, w.usage.TotalBytes) < tightBytes && w.cfg.Measure == nil {
+			soon = time.After(tightPeriod)
+		}
+		w.mu.Unlock()
+		select {
+		case <-tick:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-soon:
+		}
+		if w.measure(); w.Message().GetLevel() != level {
+			return true
 		}
 	}
 }

@@ -20,6 +20,8 @@ const (
 	memTableSize      = 16 << 20
 	minMemTableSize   = 2 << 20
 	memTableCount     = 4
+	// A memtable is at most one part in memTableShare of the disk.
+	memTableShare = 200
 )
 
 // pebbleFormat is the format of the files. Pebble converts a store to it on opening, permanently. So it must

@@ -143,6 +143,11 @@ func Open(dir string, o Options) (*Store, error) {
 		return nil, (&RefusedError{Reason: ErrInUse, Group: -1, Path: dir, Problem: "its lock is held", Cause: err,
 			Mend: "stop the other process, or start with another data directory"}).unlessShortage()
 	}
+	// Each memtable has a write-ahead log that takes its room at once. On a small disk, two of them would take all that lies
+	// between a node's limits of free space.
+	if disk, err := DiskUsage(dir); err == nil && disk.TotalBytes > 0 {
+		o.memTableBytes = min(o.memTableBytes, max(disk.TotalBytes/memTableShare, minMemTableSize))
+	}
 	s := &Store{dir: dir, opts: o, lock: lock, groups: map[uint32]*Group{}, opening: map[uint32]chan struct{}{}, recent: newRecentEntries(o.recentBytes),
 		latch: &latch{log: o.Logger, onFatal: o.OnFatal, deadline: o.WriteDeadline}}
 	if err := s.open(); err != nil {

@@ -80,7 +80,7 @@ func TestDeletingEmptiesAFullDisk(t *testing.T) {
 	s.awaitReady(nd, 60*time.Second)
 	cl := s.dial()
 	for round, spec := range []string{"a", "b"} {
-		// In small portions, since a node measures its disk only once a second.
+		// At full speed: the node must refuse the writes before it has to stop its shards.
 		for i, refused := 0, 0; refused < 3; i++ {
 			if _, err := storeBulk(t, cl, fmt.Sprint(round, "-", i, "-"), 128, 8000); errors.Is(err, client.ErrDiskSpace) {
 				refused++
@@ -88,7 +88,6 @@ func TestDeletingEmptiesAFullDisk(t *testing.T) {
 			} else if refused = 0; err != nil {
 				t.Fatal(err)
 			}
-			wait(150 * time.Millisecond)
 		}
 		s.spex("instance", "delete", "--spec", spec, "--where", "true", "--yes", "--timeout", "60s")
 		waitUntil(t, "the node to give the space back, and take data again", 90*time.Second, func() bool {
