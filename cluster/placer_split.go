@@ -16,6 +16,9 @@ import (
 // splitLag is by how many entries a replica may be behind when a split of its shard begins.
 const splitLag = 256
 
+// newestFilesBytes is more than the files of a state take that its usual compactions rewrite.
+const newestFilesBytes = 1 << 30
+
 // nextSplit returns the split that may begin now, or else what it waits for. It returns neither if no split is due.
 //
 // No other split takes the turn of one that must wait. So a catalog that was recovered, and has forgotten a split, gives the id of
@@ -78,8 +81,8 @@ func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why strin
 }
 
 // splitBytes returns how much disk space the split of a state of this size may take for a while. The halves begin with the same
-// files, and each may rewrite them before the other has let go of them.
-func splitBytes(state uint64) uint64 { return 2*state + replicaBytes }
+// files, which stay until both have rewritten their own part. Before that, each may rewrite the newest files whole.
+func splitBytes(state uint64) uint64 { return state + min(state, newestFilesBytes) + replicaBytes }
 
 // checkSplitsFit refuses a number of shards if a node lacks the disk space for a split on the way there.
 func checkSplitsFit(layout fsm.Layout, state plan.State, seen memory) error {
