@@ -40,7 +40,7 @@ func (c *catalog) leadLoop(ctx context.Context) {
 // endOverdue aborts overdue seals and withdraws expired acceptances, if this node
 // leads the catalog and its clock can be trusted.
 func (c *catalog) endOverdue(ctx context.Context) {
-	if _, leading := c.group.Leading(); !leading || !c.node.clock.reliable() {
+	if _, leading := c.group.Leading(); !leading || !c.node.clock.Reliable() {
 		return
 	}
 	for _, m := range c.machine.Models() {

@@ -25,7 +25,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 		resp.Notifications = n.cfg.Notifier.Status()
 	}
 	var alarm string
-	if resp.ClockOffsetNanos, alarm = n.clock.status(); alarm != "" {
+	if resp.ClockOffsetNanos, alarm = n.clock.Status(); alarm != "" {
 		resp.Alarms = append(resp.Alarms, alarm)
 	}
 	if n.cfg.Alarms != nil {

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/cluster/internal/clock"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -286,8 +287,8 @@ func (c *checks) recompute(shard uint32, s *checkedStep, j *typesv1.Judgement) t
 }
 
 // clockSlack is how far the clocks of two leaders may be apart: each is at most
-// maxClockOffset off the median, and the median is at most goodSkew off.
-const clockSlack = 2 * (maxClockOffset + goodSkew)
+// MaxOffset off the median, and the median is at most goodSkew off.
+const clockSlack = 2 * (clock.MaxOffset + goodSkew)
 
 // fired checks that timeouts are neither early nor repeated (I5).
 func (c *checks) fired(shard uint32, ref fsm.StepRef) {

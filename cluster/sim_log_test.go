@@ -186,7 +186,7 @@ func (l *abstractLog) elect(r *logReplica) bool {
 		return false
 	}
 	// The majority is reachable for long enough to compare clocks.
-	r.proc.node.clock.measure(r.proc.node.ctx)
+	r.proc.node.clock.Measure(r.proc.node.ctx)
 	if l.leader != nil { // it may still consider itself leader
 		l.leader.deposed = time.Now()
 	}

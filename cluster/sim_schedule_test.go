@@ -199,7 +199,7 @@ func (w *world) nodeRound(p *worldProc, what int) {
 			}
 		})
 	case 2:
-		w.once(p, 0, "measure", func(ctx context.Context) { p.node.clock.measure(ctx) })
+		w.once(p, 0, "measure", func(ctx context.Context) { p.node.clock.Measure(ctx) })
 	case 3:
 		w.once(p, 0, "belong", func(ctx context.Context) { w.belong(ctx, p) })
 	}

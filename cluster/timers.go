@@ -15,7 +15,7 @@ import (
 func (r *replica) newTimers() *timers.Timers {
 	cfg := timers.Config{
 		Due: r.machine.Due, Now: func() time.Time { return api.EntryTime(r.machine, r.group.Now()) },
-		Propose: r.proposeDeadlines, Reliable: r.node.clock.reliable,
+		Propose: r.proposeDeadlines, Reliable: r.node.clock.Reliable,
 		Failed: func(err error) {
 			r.log.Warn("could not record timeouts and prunes; the node will try again", "error", err)
 		},

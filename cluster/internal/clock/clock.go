@@ -1,4 +1,9 @@
-package cluster
+// Package clock decides whose time stamps the entries that a node proposes.
+//
+// The time of a log never goes back. An entry from a clock that is an hour ahead would make the next leader time out everything
+// an hour early. So a node whose clock is off stamps entries with the median of the clocks that it last asked, advanced by a clock
+// that nobody sets, and proposes nothing that time drives. It does not step down: that would turn a wrong clock into an outage.
+package clock
 
 import (
 	"context"
@@ -9,14 +14,13 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/signal"
-	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
 const (
-	// maxClockOffset is how far a node's clock may differ from the median of the cluster. If
+	// MaxOffset is how far a node's clock may differ from the median of the cluster. If
 	// it differs more, the node proposes no command that depends on the time, such as a
 	// timeout.
-	maxClockOffset = 5 * time.Second
+	MaxOffset = 5 * time.Second
 	// clockEvery is how often a node asks the others for their time. clockPatience is how
 	// long an answer may take: the time in a later answer is too inexact.
 	clockEvery, clockPatience = 2 * time.Second, time.Second
@@ -26,19 +30,25 @@ const (
 	clockPeers = 8
 )
 
-// clock checks whether this node's clock agrees with those of its peers, and provides
+// Node is all that a clock needs of its node.
+type Node struct {
+	// Wall is the node's own clock.
+	Wall func() time.Time
+	// Peers lists the other nodes, once they are known.
+	Peers func() (list []string, known bool)
+	// Ask asks a node for its time.
+	Ask func(ctx context.Context, node string) (time.Time, error)
+	Log *slog.Logger
+}
+
+// Clock checks whether this node's clock agrees with those of its peers, and provides
 // the time that stamps log entries. While the node's own clock is off, clock follows
 // the median of the cluster instead: the time of a log never goes back, so one wrong
 // clock must not set it forward. It is safe for concurrent use.
-type clock struct {
-	// wall is the node's clock. mono is a monotonic clock with an arbitrary start.
-	wall func() time.Time
+type Clock struct {
+	node Node
+	// mono is a monotonic clock with an arbitrary start.
 	mono func() time.Duration
-	// peers lists the other nodes, once they are known.
-	peers func() (list []string, known bool)
-	// ask asks a node for its time.
-	ask func(ctx context.Context, node string) (time.Time, error)
-	log *slog.Logger
 
 	// jumped wakes run after the node's clock was set.
 	jumped signal.Wake
@@ -60,33 +70,16 @@ type clock struct {
 	turn int
 }
 
-// newClock returns the clock of a node.
-func (n *Node) newClock() *clock {
+// New returns the clock of a node. It is not reliable before its first measurement.
+func New(node Node) *Clock {
 	start := time.Now()
-	return &clock{
-		wall: n.cfg.Now, mono: func() time.Duration { return time.Since(start) }, log: n.log, jumped: signal.NewWake(),
-		peers: func() (list []string, known bool) {
-			for _, node := range n.catalog.machine.Nodes() {
-				if id := node.GetId(); id != n.cfg.Self.GetId() {
-					list = append(list, id)
-				}
-			}
-			return list, n.ClusterID() != ""
-		},
-		ask: func(ctx context.Context, node string) (time.Time, error) {
-			resp, err := n.cfg.Peers.Status(ctx, node, &peerv1.StatusRequest{TimeOnly: true})
-			if err == nil && resp.GetTimeUnixNano() == 0 {
-				err = fmt.Errorf("node %s did not report its time", node)
-			}
-			return time.Unix(0, resp.GetTimeUnixNano()), err
-		},
-	}
+	return &Clock{node: node, mono: func() time.Duration { return time.Since(start) }, jumped: signal.NewWake()}
 }
 
 // Now returns the time that stamps entries: that of the node's clock while it agrees
 // with its peers, otherwise the trusted time, which follows the median.
-func (c *clock) Now() time.Time {
-	now, mono := c.wall(), c.mono()
+func (c *Clock) Now() time.Time {
+	now, mono := c.node.Wall(), c.mono()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	trusted, ok := c.trustedLocked(now, mono)
@@ -98,7 +91,7 @@ func (c *clock) Now() time.Time {
 
 // trustedLocked returns the trusted time, and whether the node's clock agrees with it. It
 // notices at once if the clock was set after the last measurement.
-func (c *clock) trustedLocked(now time.Time, mono time.Duration) (trusted time.Time, ok bool) {
+func (c *Clock) trustedLocked(now time.Time, mono time.Duration) (trusted time.Time, ok bool) {
 	if c.base.IsZero() {
 		return now, true
 	}
@@ -106,26 +99,26 @@ func (c *clock) trustedLocked(now time.Time, mono time.Duration) (trusted time.T
 	if c.off {
 		return trusted, false
 	}
-	if d := now.Round(0).Sub(trusted); d > maxClockOffset || d < -maxClockOffset {
+	if d := now.Round(0).Sub(trusted); d > MaxOffset || d < -MaxOffset {
 		c.jumped.Set()
 		return trusted, false
 	}
 	return trusted, true
 }
 
-// reliable reports whether this node may propose commands that depend on the time, such as
+// Reliable reports whether this node may propose commands that depend on the time, such as
 // timeouts.
-func (c *clock) reliable() bool {
-	now, mono := c.wall(), c.mono()
+func (c *Clock) Reliable() bool {
+	now, mono := c.node.Wall(), c.mono()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, ok := c.trustedLocked(now, mono)
 	return c.known && ok
 }
 
-// status returns how far the clock is ahead of the median, or nil before the first
+// Status returns how far the clock is ahead of the median, or nil before the first
 // measurement. alarm states what is wrong with the clock, and is "" if nothing is.
-func (c *clock) status() (offset *int64, alarm string) {
+func (c *Clock) Status() (offset *int64, alarm string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.measured {
@@ -138,7 +131,7 @@ func (c *clock) status() (offset *int64, alarm string) {
 	return offset, alarm
 }
 
-func (c *clock) alarmLocked() string {
+func (c *Clock) alarmLocked() string {
 	by, direction := c.offset, "ahead of"
 	if by < 0 {
 		by, direction = -by, "behind"
@@ -146,8 +139,8 @@ func (c *clock) alarmLocked() string {
 	return fmt.Sprintf("its clock is %s %s the median of the cluster: as a leader it reports no timeouts, prunes nothing, and ends no acceptances and no seals; set the clock", by.Round(100*time.Millisecond), direction)
 }
 
-// run compares the node's clock with those of its peers at intervals, until ctx ends.
-func (c *clock) run(ctx context.Context) {
+// Run compares the node's clock with those of its peers at intervals, until ctx ends.
+func (c *Clock) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -156,13 +149,13 @@ func (c *clock) run(ctx context.Context) {
 		case <-c.jumped:
 			// Until a measurement succeeds, each use of the clock wakes this loop again, so
 			// it pauses between two attempts.
-			if sleep(ctx, clockRetry) != nil {
+			if signal.Sleep(ctx, clockRetry) != nil {
 				return
 			}
 		case <-ctx.Done():
 			return
 		}
-		if c.measure(ctx) {
+		if c.Measure(ctx) {
 			timer.Reset(clockEvery)
 		} else {
 			timer.Reset(clockRetry)
@@ -171,8 +164,8 @@ func (c *clock) run(ctx context.Context) {
 }
 
 // nextPeers lists the peers that the next measurement asks.
-func (c *clock) nextPeers() (list []string, known bool) {
-	all, known := c.peers()
+func (c *Clock) nextPeers() (list []string, known bool) {
+	all, known := c.node.Peers()
 	if len(all) <= clockPeers {
 		return all, known
 	}
@@ -183,9 +176,9 @@ func (c *clock) nextPeers() (list []string, known bool) {
 	return list, known
 }
 
-// measure asks peers for their time and applies the result. It returns true if a peer
+// Measure asks peers for their time and applies the result. It returns true if a peer
 // answered, or if the node has no peers. Only one goroutine may call it.
-func (c *clock) measure(ctx context.Context) bool {
+func (c *Clock) Measure(ctx context.Context) bool {
 	peers, known := c.nextPeers()
 	if !known {
 		return false
@@ -197,8 +190,8 @@ func (c *clock) measure(ctx context.Context) bool {
 	var all sync.WaitGroup
 	for i, peer := range peers {
 		all.Go(func() {
-			before, sent := c.wall(), c.mono()
-			there, err := c.ask(call, peer)
+			before, sent := c.node.Wall(), c.mono()
+			there, err := c.node.Ask(call, peer)
 			if took := c.mono() - sent; err == nil && took <= clockPatience {
 				// The peer read its clock some time between the request and the answer:
 				// assume the middle.
@@ -240,11 +233,11 @@ func medianAhead(list []time.Duration) (median, early time.Duration) {
 }
 
 // applyMeasurement stores a measurement. offset is how far the clock is ahead of the median.
-// If the clock differs from the median by more than maxClockOffset, the trusted time becomes
+// If the clock differs from the median by more than MaxOffset, the trusted time becomes
 // the node's clock plus early (see medianAhead). If no peer answered, everything stays as it
 // was, except the first time: then the node trusts its own clock, since it has no other.
-func (c *clock) applyMeasurement(offset, early time.Duration, answered bool) {
-	now, mono := c.wall().Round(0), c.mono()
+func (c *Clock) applyMeasurement(offset, early time.Duration, answered bool) {
+	now, mono := c.node.Wall().Round(0), c.mono()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.known = true
@@ -255,15 +248,15 @@ func (c *clock) applyMeasurement(offset, early time.Duration, answered bool) {
 		return
 	}
 	was := c.off
-	c.offset, c.measured, c.off = offset, true, offset.Abs() > maxClockOffset
+	c.offset, c.measured, c.off = offset, true, offset.Abs() > MaxOffset
 	c.base, c.since = now, mono
 	if c.off {
 		c.base = now.Add(early)
 	}
 	switch {
 	case c.off && !was:
-		c.log.Error("this node's clock is off: until it is corrected, the node proposes no timeouts and no other commands that depend on the time", "alarm", c.alarmLocked(), "ahead_by", offset)
+		c.node.Log.Error("this node's clock is off: until it is corrected, the node proposes no timeouts and no other commands that depend on the time", "alarm", c.alarmLocked(), "ahead_by", offset)
 	case was && !c.off:
-		c.log.Info("this node's clock agrees with its peers again", "ahead_by", offset)
+		c.node.Log.Info("this node's clock agrees with its peers again", "ahead_by", offset)
 	}
 }

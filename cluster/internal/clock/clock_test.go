@@ -1,4 +1,4 @@
-package cluster
+package clock
 
 import (
 	"bytes"
@@ -11,13 +11,11 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
-
-	"github.com/spexio/spex/internal/signal"
 )
 
 // clockLab is a node's clock among peers whose clocks the test sets.
 type clockLab struct {
-	*clock
+	*Clock
 	text bytes.Buffer
 	// at is the real time. ahead holds how far each clock is ahead of it; the node's own
 	// clock is under "". A peer in down does not answer.
@@ -31,17 +29,18 @@ var clockStart = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func newClockLab(peers ...string) *clockLab {
 	l := &clockLab{ahead: map[string]time.Duration{}, down: map[string]bool{}, known: true}
-	l.clock = &clock{
-		wall: func() time.Time { return clockStart.Add(l.at + l.ahead[""]) }, mono: func() time.Duration { return l.at },
-		peers: func() ([]string, bool) { return peers, l.known },
-		ask: func(_ context.Context, node string) (time.Time, error) {
+	l.Clock = New(Node{
+		Wall:  func() time.Time { return clockStart.Add(l.at + l.ahead[""]) },
+		Peers: func() ([]string, bool) { return peers, l.known },
+		Ask: func(_ context.Context, node string) (time.Time, error) {
 			if l.down[node] {
 				return time.Time{}, errors.New("down")
 			}
 			return clockStart.Add(l.at + l.ahead[node]), nil
 		},
-		log: slog.New(slog.NewTextHandler(&l.text, nil)), jumped: signal.NewWake(),
-	}
+		Log: slog.New(slog.NewTextHandler(&l.text, nil)),
+	})
+	l.mono = func() time.Duration { return l.at }
 	return l
 }
 
@@ -50,7 +49,7 @@ func (l *clockLab) stamp() time.Duration { return l.Now().Sub(clockStart.Add(l.a
 
 func (l *clockLab) want(t *testing.T, what string, reliable bool, stamp time.Duration) {
 	t.Helper()
-	if got := l.reliable(); got != reliable || l.stamp() != stamp {
+	if got := l.Reliable(); got != reliable || l.stamp() != stamp {
 		t.Errorf("%s: reliable is %t, entries are %s ahead; want %t, %s", what, got, l.stamp(), reliable, stamp)
 	}
 }
@@ -59,19 +58,19 @@ func TestClockOfOneNodeThatIsSet(t *testing.T) {
 	l := newClockLab("b", "c")
 	ctx := t.Context()
 	l.known = false
-	if l.measure(ctx) {
+	if l.Measure(ctx) {
 		t.Error("it measured before it knew its peers")
 	}
 	l.want(t, "before a measurement", false, 0)
 	l.known = true
-	l.measure(ctx)
+	l.Measure(ctx)
 	l.want(t, "all agree", true, 0)
-	if offset, alarm := l.status(); offset == nil || *offset != 0 || alarm != "" {
+	if offset, alarm := l.Status(); offset == nil || *offset != 0 || alarm != "" {
 		t.Errorf("status %v, %q", offset, alarm)
 	}
 	l.ahead[""] = 5 * time.Second
 	l.at += time.Second
-	l.measure(ctx)
+	l.Measure(ctx)
 	l.want(t, "five seconds are allowed", true, 5*time.Second)
 
 	// The clock is set forward between two measurements: the node notices at once.
@@ -83,37 +82,37 @@ func TestClockOfOneNodeThatIsSet(t *testing.T) {
 	default:
 		t.Error("the loop was not woken to measure")
 	}
-	l.measure(ctx)
+	l.Measure(ctx)
 	l.at += time.Minute
 	l.want(t, "measured", false, 0)
-	offset, alarm := l.status()
+	offset, alarm := l.Status()
 	if offset == nil || *offset != int64(time.Hour) || !strings.Contains(alarm, "1h0m0s ahead of the median") {
 		t.Errorf("status %v, %q", offset, alarm)
 	}
-	l.measure(ctx)
+	l.Measure(ctx)
 	if n := strings.Count(l.text.String(), "level=ERROR"); n != 1 {
 		t.Errorf("%d errors are logged, want one:\n%s", n, l.text.String())
 	}
 	// No peer answers: the last measurement stays valid.
 	l.down["b"], l.down["c"] = true, true
 	l.ahead[""] = 0
-	if l.measure(ctx) {
+	if l.Measure(ctx) {
 		t.Error("no peer answered, and a measurement was reported")
 	}
 	l.want(t, "corrected, not measured", false, 0)
 	l.down["c"] = false
-	l.measure(ctx)
+	l.Measure(ctx)
 	l.want(t, "corrected", true, 0)
 	if !strings.Contains(l.text.String(), "agrees with its peers again") {
 		t.Errorf("the end is not logged:\n%s", l.text.String())
 	}
 	l.ahead[""] = -time.Hour
-	l.measure(ctx)
+	l.Measure(ctx)
 	l.want(t, "behind the only one that answers", false, -time.Hour)
 	l.down["b"] = false
-	l.measure(ctx)
+	l.Measure(ctx)
 	l.want(t, "behind", false, 0)
-	if _, alarm := l.status(); !strings.Contains(alarm, "1h0m0s behind the median") {
+	if _, alarm := l.Status(); !strings.Contains(alarm, "1h0m0s behind the median") {
 		t.Errorf("alarm %q", alarm)
 	}
 }
@@ -122,45 +121,45 @@ func TestClockOfOneNodeThatIsSet(t *testing.T) {
 func TestClockOfAnotherNode(t *testing.T) {
 	l := newClockLab("b", "c")
 	l.ahead["b"] = time.Hour
-	l.measure(t.Context())
+	l.Measure(t.Context())
 	l.want(t, "one of three is off", true, 0)
 	l.down["c"] = true
 	l.at += time.Second
-	l.measure(t.Context())
+	l.Measure(t.Context())
 	l.want(t, "one of the two that are left is off, and no node knows which: the earlier counts", false, 0)
 	l.down["c"] = false
-	l.measure(t.Context())
+	l.Measure(t.Context())
 	l.want(t, "the third is back", true, 0)
 }
 
 // All clocks are set forward by the same amount: the cluster accepts the new time.
 func TestClocksThatAreSetTogether(t *testing.T) {
 	l := newClockLab("b", "c")
-	l.measure(t.Context())
+	l.Measure(t.Context())
 	for _, n := range []string{"", "b", "c"} {
 		l.ahead[n] = time.Hour
 	}
 	l.want(t, "not measured", false, 0)
-	l.measure(t.Context())
+	l.Measure(t.Context())
 	l.want(t, "measured", true, time.Hour)
 }
 
 func TestClockOfALoneNode(t *testing.T) {
 	l := newClockLab()
-	l.measure(t.Context())
+	l.Measure(t.Context())
 	l.ahead[""] = -time.Hour
-	l.measure(t.Context())
+	l.Measure(t.Context())
 	l.want(t, "it has only its own clock", true, -time.Hour)
 
 	cut := newClockLab("b")
 	cut.down["b"] = true
-	cut.measure(t.Context())
+	cut.Measure(t.Context())
 	cut.want(t, "no answer since the start", true, 0)
 }
 
 // For any clocks of which at most a minority is wrong: a node stamps entries within
-// maxClockOffset of the real time, and it is reliable exactly if its own clock is within
-// maxClockOffset too.
+// MaxOffset of the real time, and it is reliable exactly if its own clock is within
+// MaxOffset too.
 func TestAMinorityOfWrongClocks(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		n := rapid.IntRange(1, 4).Draw(rt, "half")
@@ -173,13 +172,13 @@ func TestAMinorityOfWrongClocks(t *testing.T) {
 		for _, p := range wrong {
 			l.ahead[p] = time.Duration(rapid.IntRange(-1e6, 1e6).Draw(rt, "ahead")) * time.Millisecond
 		}
-		l.measure(t.Context())
+		l.Measure(t.Context())
 		l.at += time.Second
-		off := l.ahead[""].Abs() > maxClockOffset
-		if l.reliable() == off {
+		off := l.ahead[""].Abs() > MaxOffset
+		if l.Reliable() == off {
 			rt.Fatalf("%s ahead, with %v: reliable is %t", l.ahead[""], l.ahead, !off)
 		}
-		if l.stamp().Abs() > maxClockOffset {
+		if l.stamp().Abs() > MaxOffset {
 			rt.Fatalf("entries are stamped %s ahead, with %v", l.stamp(), l.ahead)
 		}
 	})
