@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/callctx"
 	"github.com/spexio/spex/internal/feature"
@@ -119,7 +120,7 @@ func (n *Node) GetErasure(ctx context.Context, req *spexv1.GetErasureRequest) (*
 	if resp.Erasure = cmp.Or(req.GetErasure(), newest); resp.Erasure > newest {
 		return nil, fsm.Errorf(invalidArgument, "this cluster has no erasure %d: leave the number out for the newest one", resp.Erasure)
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
 	defer cancel()
 	var work sync.WaitGroup
 	for _, node := range n.catalog.machine.Nodes() {
@@ -139,7 +140,7 @@ func (n *Node) askPurged(ctx context.Context, of *spexv1.GetErasureResponse, st 
 	if st.GetNodeId() == n.cfg.Self.GetId() {
 		got = n.purger.status()
 	} else {
-		got = n.statusOf(ctx, st.GetNodeId(), &peerv1.StatusRequest{PurgeOnly: true})
+		got = n.asker.Node(ctx, st.GetNodeId(), &peerv1.StatusRequest{PurgeOnly: true})
 	}
 	st.Reachable, st.Done = got != nil, got.GetPurgedErasure() >= of.GetErasure()
 	switch {

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -122,7 +123,7 @@ func (n *Node) Transfer(ctx context.Context, req *spexv1.TransferLeadershipReque
 		}
 		want = node.GetId()
 	}
-	from, before := n.leaderStatus(ctx, group)
+	from, before := n.asker.Leader(ctx, group)
 	if from != "" && from == want {
 		return &spexv1.TransferLeadershipResponse{From: from, To: want}, nil
 	}
@@ -131,7 +132,7 @@ func (n *Node) Transfer(ctx context.Context, req *spexv1.TransferLeadershipReque
 	}
 	n.audit(ctx, "a caller moved a leadership", "group", group, "from", from, "to", want)
 	for {
-		to, now := n.leaderStatus(ctx, group)
+		to, now := n.asker.Leader(ctx, group)
 		// After the transfer, placement may have moved the leadership again. A newer term
 		// shows that the transfer happened all the same.
 		if to != "" && (to == want || want == "" && to != from || before != nil && now.GetTerm() > before.GetTerm()) {
@@ -149,13 +150,13 @@ func (n *Node) Transfer(ctx context.Context, req *spexv1.TransferLeadershipReque
 // tolerance returns how many more voters of a group may fail while the group keeps its
 // majority. It uses the configuration that the leader reports, and returns nil if there is
 // no such report.
-func tolerance(lead *peerv1.GroupStatus, groups map[groupKey]*peerv1.GroupStatus) *int32 {
+func tolerance(lead *peerv1.GroupStatus, groups survey.Replicas) *int32 {
 	if len(lead.GetVoters()) == 0 {
 		return nil
 	}
 	up := 0
 	for _, id := range lead.GetVoters() {
-		if takesPart(groups[groupKey{id, lead.GetGroup()}]) && laggard(lead, id) == nil {
+		if survey.TakesPart(groups.Of(id, lead.GetGroup())) && survey.Laggard(lead, id) == nil {
 			up++
 		}
 	}
@@ -193,7 +194,7 @@ func (n *Node) findNode(ctx context.Context, ref string) (*statev1.Node, error) 
 // tellApart lists the ids of nodes, and says which of them respond.
 func (n *Node) tellApart(ctx context.Context, nodes []*statev1.Node) string {
 	var list []string
-	for i, response := range n.askAll(ctx, nodes, false) {
+	for i, response := range n.asker.All(ctx, nodes, false) {
 		state := " (runs)"
 		if response == nil {
 			state = " (does not respond)"
@@ -208,7 +209,7 @@ func (n *Node) answers(ctx context.Context, id string) bool {
 	if id == n.cfg.Self.GetId() {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
 	defer cancel()
 	_, err := n.cfg.Peers.Status(ctx, id, &peerv1.StatusRequest{SpaceOnly: true})
 	return err == nil

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -17,9 +18,9 @@ func (n *Node) GetShards(ctx context.Context, _ *spexv1.GetShardsRequest) (*spex
 	}
 	layout := layoutMessage(n.catalog.machine.Layout())
 	if leader, known := n.catalog.group.Leader(); known && len(layout.GetSplits()) > 0 && !layout.GetSplits()[0].GetBegun() {
-		ctx, cancel := context.WithTimeout(ctx, statusPatience)
+		ctx, cancel := context.WithTimeout(ctx, survey.Patience)
 		defer cancel()
-		layout.Waiting = n.statusOf(ctx, leader, &peerv1.StatusRequest{Groups: []uint32{store.CatalogGroup}}).GetSplitWait()
+		layout.Waiting = n.asker.Node(ctx, leader, &peerv1.StatusRequest{Groups: []uint32{store.CatalogGroup}}).GetSplitWait()
 	}
 	return &spexv1.GetShardsResponse{Layout: layout}, nil
 }

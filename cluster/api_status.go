@@ -7,24 +7,16 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/callctx"
-	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard/store"
 )
-
-// stateRefused is the state of a replica that could not be opened.
-const stateRefused = "refused"
-
-// statusPatience is how long a status waits for a node that does not answer.
-const statusPatience = 2 * time.Second
 
 // Version returns the release of this node.
 func (n *Node) Version() *spexv1.GetVersionResponse {
@@ -43,7 +35,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 		PlacementPaused: n.catalog.machine.Placing().Paused, AwaitingRestore: n.AwaitsRestore(),
 	}
 	nodes := n.catalog.machine.Nodes()
-	answers := n.askAll(ctx, nodes, req.GetStateHash())
+	answers := n.asker.All(ctx, nodes, req.GetStateHash())
 	gossip := map[string]string{}
 	for _, m := range n.cfg.Members() {
 		gossip[m.ID] = m.Status.String()
@@ -68,13 +60,13 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 		byNode[node.GetId()] = st
 		resp.Nodes = append(resp.Nodes, st)
 	}
-	reports := reportsOf(nodes, answers)
+	reports := survey.Of(nodes, answers)
 	if s := n.catalog.machine.Splitting(); s != nil {
-		if why := reports.about(s.GetChild(), n.catalog.machine).whyNoLeader(); why != "" {
+		if why := reports.About(s.GetChild(), n.catalog.machine).WhyNoLeader(); why != "" {
 			resp.SplitWait = fmt.Sprintf("the split of shard %d is under way, and the new shard %d has no leader yet: %s", s.GetParent(), s.GetChild(), why)
 		}
 	}
-	resp.Catalog = shardStatus(reports.about(store.CatalogGroup, n.catalog.machine))
+	resp.Catalog = shardStatus(reports.About(store.CatalogGroup, n.catalog.machine))
 	resp.Catalog.Formed = cluster.ID != ""
 	for _, v := range n.catalog.group.Status().Voters {
 		if st := byNode[v]; st != nil {
@@ -82,7 +74,7 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 		}
 	}
 	for _, p := range n.catalog.machine.Placements() {
-		st := shardStatus(groupReports{reports, p.GetShard(), p.GetReplicas()})
+		st := shardStatus(survey.Group{Reports: reports, ID: p.GetShard(), Placed: p.GetReplicas()})
 		st.Formed = p.GetFormed()
 		resp.Shards = append(resp.Shards, st)
 		for _, id := range p.GetReplicas() {
@@ -98,73 +90,28 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 	return resp, nil
 }
 
-// patienceOf returns how long a status waits for the nodes. The hash of a large state can
-// take long, so a status with hashes waits for nearly all of the caller's time. The rest
-// is enough for the caller to get the answers of the other nodes before its deadline.
-func patienceOf(ctx context.Context, hash bool) time.Duration {
-	if !hash {
-		return statusPatience
-	}
-	return max(callctx.Share(ctx, 9, 10, 5*statusPatience), statusPatience)
-}
-
-// askAll asks the nodes for their status. The answers are in the order of the nodes, with
-// nil for a node that did not answer.
-func (n *Node) askAll(ctx context.Context, nodes []*statev1.Node, hash bool) []*peerv1.StatusResponse {
-	ctx, cancel := context.WithTimeout(ctx, patienceOf(ctx, hash))
-	defer cancel()
-	answers := make([]*peerv1.StatusResponse, len(nodes))
-	var work sync.WaitGroup
-	for i, node := range nodes {
-		work.Add(1)
-		go func() {
-			defer work.Done()
-			answers[i] = n.statusOf(ctx, node.GetId(), &peerv1.StatusRequest{StateHash: hash})
-		}()
-	}
-	work.Wait()
-	return answers
-}
-
-// anyGroup is the id of no group. In the result of groupsByID it states that a node answered, which tells a node without a
-// replica from one that did not.
-const anyGroup = ^uint32(0)
-
-func groupsByID(nodes []*statev1.Node, answers []*peerv1.StatusResponse) map[groupKey]*peerv1.GroupStatus {
-	groups := map[groupKey]*peerv1.GroupStatus{}
-	for i, node := range nodes {
-		for _, g := range answers[i].GetGroups() {
-			groups[groupKey{node.GetId(), g.GetGroup()}] = g
-		}
-		if answers[i] != nil {
-			groups[groupKey{node.GetId(), anyGroup}] = nil
-		}
-	}
-	return groups
-}
-
 // shardStatus merges the reports of the replicas of a group.
-func shardStatus(reports groupReports) *spexv1.ShardStatus {
-	id, replicas, groups, names := reports.id, reports.placed, reports.said, reports.names
-	st := &spexv1.ShardStatus{Id: id, NoLeader: reports.whyNoLeader()}
-	leader, lead := newestLeader(id, replicas, groups)
+func shardStatus(reports survey.Group) *spexv1.ShardStatus {
+	id, replicas, groups, names := reports.ID, reports.Placed, reports.Said, reports.Names
+	st := &spexv1.ShardStatus{Id: id, NoLeader: reports.WhyNoLeader()}
+	leader, lead := survey.NewestLeader(id, replicas, groups)
 	st.Leader = leader
 	for _, node := range replicas {
-		st.Term = max(st.Term, groups[groupKey{node, id}].GetTerm())
+		st.Term = max(st.Term, groups.Of(node, id).GetTerm())
 	}
 	st.LeaderName = names[st.Leader]
 	st.Instances, st.Awaiting = lead.GetInstances(), lead.GetAwaiting()
 	st.FailureTolerance = tolerance(lead, groups)
 	for _, node := range replicas {
-		g := groups[groupKey{node, id}]
+		g := groups.Of(node, id)
 		r := &spexv1.ReplicaStatus{
 			NodeId: node, NodeName: names[node], State: g.GetState(), AppliedIndex: g.GetAppliedIndex(), CommitIndex: g.GetCommitIndex(),
 			StateHash: hex.EncodeToString(g.GetStateHash()), StateHashIndex: g.GetStateHashIndex(), Error: g.GetError(), Activity: g.GetActivity(),
-			Voter: slices.Contains(lead.GetVoters(), node), Behind: whyBehind(lead, g, node),
+			Voter: slices.Contains(lead.GetVoters(), node), Behind: survey.WhyBehind(lead, g, node),
 		}
 		if g == nil {
 			r.State = "unreachable"
-			if reports.responded(node) {
+			if reports.Responded(node) {
 				r.State = "missing"
 			}
 		}

@@ -36,7 +36,7 @@ func (n *Node) awaitSpread(ctx context.Context, index uint64) {
 
 // lacksIndex reports whether a node responds, and has yet to apply an index of the catalog.
 func (n *Node) lacksIndex(ctx context.Context, node string, index uint64) bool {
-	for _, g := range n.statusOf(ctx, node, &peerv1.StatusRequest{Groups: []uint32{store.CatalogGroup}}).GetGroups() {
+	for _, g := range n.asker.Node(ctx, node, &peerv1.StatusRequest{Groups: []uint32{store.CatalogGroup}}).GetGroups() {
 		if g.GetGroup() == store.CatalogGroup {
 			return g.GetAppliedIndex() < index && g.GetError() == ""
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/clock"
+	"github.com/spexio/spex/cluster/internal/survey"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -30,4 +31,20 @@ func (n *Node) newClock() *clock.Clock {
 			return time.Unix(0, resp.GetTimeUnixNano()), err
 		},
 	})
+}
+
+func (n *Node) newAsker() *survey.Asker {
+	return &survey.Asker{
+		ID: n.cfg.Self.GetId(), Catalog: n.catalog.machine,
+		CatalogVoters: func() []string {
+			voters, _ := n.catalog.group.Members()
+			return voters
+		},
+		Local: func(ctx context.Context, req *peerv1.StatusRequest) *peerv1.StatusResponse {
+			return n.localStatus(ctx, req.GetStateHash(), req.GetGroups()...)
+		},
+		Remote: func(ctx context.Context, to string, req *peerv1.StatusRequest) (*peerv1.StatusResponse, error) {
+			return n.cfg.Peers.Status(ctx, to, req)
+		},
+	}
 }

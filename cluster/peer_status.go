@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -55,7 +56,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	}
 	for id, err := range n.refused {
 		if asked(id) {
-			resp.Groups = append(resp.Groups, &peerv1.GroupStatus{Group: id, State: stateRefused, Error: describeFailure(err)})
+			resp.Groups = append(resp.Groups, &peerv1.GroupStatus{Group: id, State: survey.StateRefused, Error: describeFailure(err)})
 		}
 	}
 	n.mu.Unlock()

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/failpoint"
@@ -49,7 +50,7 @@ func (p *placer) run(ctx context.Context) {
 // round gathers the state of the cluster once and starts the changes that the planner
 // allows, or splits a shard. After a split, the next round may follow at once.
 func (p *placer) round(ctx context.Context, term uint64, changes *sync.WaitGroup) (split bool) {
-	look, cancel := context.WithTimeout(ctx, 2*statusPatience)
+	look, cancel := context.WithTimeout(ctx, 2*survey.Patience)
 	state, _, seen := p.gatherState(look)
 	cancel()
 	seen.calm = p.grow(ctx, state)

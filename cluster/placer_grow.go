@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -94,7 +95,7 @@ func (p *placer) grow(ctx context.Context, state plan.State) calm {
 	if shards == 0 {
 		return after
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
 	defer cancel()
 	if err := p.proposeToCatalog(ctx, &statev1.Command{Kind: &statev1.Command_SetShards{SetShards: &statev1.SetShards{Shards: shards}}}); err != nil {
 		p.node.log.Warn("could not ask for more shards; the node tries again", "shards", shards, "error", err)

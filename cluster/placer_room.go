@@ -40,7 +40,7 @@ func (v *clusterView) measureRoom(nodes []plan.Node, groups []plan.Group, answer
 		if g.ID == store.CatalogGroup {
 			continue
 		}
-		most = max(most, needsBytes(v.facts[groupKey{g.Leader, g.ID}]))
+		most = max(most, needsBytes(v.facts.Of(g.Leader, g.ID)))
 		for _, id := range g.Placed {
 			held[id]++
 			if !slices.ContainsFunc(g.Replicas, func(r plan.Replica) bool { return r.Node == id && r.Voter }) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/failpoint"
@@ -45,9 +46,9 @@ func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why strin
 	if g.Leader == "" {
 		return "", "it has no leader"
 	}
-	lead := seen.facts[groupKey{g.Leader, g.ID}]
+	lead := seen.facts.Of(g.Leader, g.ID)
 	for _, r := range g.Replicas {
-		switch l := laggard(lead, r.Node); {
+		switch l := survey.Laggard(lead, r.Node); {
 		case !r.Reachable:
 			return r.Node, "is away: start it, or replace it if it is lost"
 		case seen.outdated[r.Node]:
@@ -65,9 +66,9 @@ func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why strin
 		if !slices.Contains(g.Placed, n.ID) {
 			continue
 		}
-		need := splitBytes(seen.facts[groupKey{n.ID, g.ID}].GetStateBytes())
+		need := splitBytes(seen.facts.Of(n.ID, g.ID).GetStateBytes())
 		for _, other := range state.Groups { // they may still write as much as they hold, before they have swept
-			if s := seen.facts[groupKey{n.ID, other.ID}]; s.GetUnsweptBytes() > 0 {
+			if s := seen.facts.Of(n.ID, other.ID); s.GetUnsweptBytes() > 0 {
 				need += s.GetStateBytes()
 			}
 		}
@@ -89,7 +90,7 @@ func checkSplitsFit(layout fsm.Layout, state plan.State, seen memory) error {
 	splits, _ := fsm.PlanSplits(layout.Slots, layout.Wanted)
 	for _, s := range splits {
 		for _, node := range groupOf(state, s.GetParent()).Placed { // none for a shard that an earlier split makes, which is smaller
-			replica := seen.facts[groupKey{node, s.GetParent()}]
+			replica := seen.facts.Of(node, s.GetParent())
 			need := splitBytes(replica.GetStateBytes() - replica.GetUnsweptBytes())
 			if room, watched := seen.room[node]; watched && room < need {
 				return fsm.Errorf(typesv1.Reason_REASON_DISK_SPACE,

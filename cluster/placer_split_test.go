@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -36,7 +37,7 @@ func TestWhatASplitWaitsFor(t *testing.T) {
 		f := facts{&state.Nodes[0], &state.Groups[0], &peerv1.GroupStatus{}, &peerv1.GroupStatus{StateBytes: size}, &peerv1.GroupStatus{StateBytes: size}, map[string]bool{}}
 		change(f)
 		seen := memory{
-			facts: map[groupKey]*peerv1.GroupStatus{{"n2", 1}: f.lead, {"n1", 1}: f.own, {"n1", 2}: f.neighbor},
+			facts: survey.Replicas{{Node: "n2", Group: 1}: f.lead, {Node: "n1", Group: 1}: f.own, {Node: "n1", Group: 2}: f.neighbor},
 			room:  map[string]uint64{"n1": splitBytes(size)}, outdated: f.outdated,
 		}
 		due, wait := nextSplit(fsm.Layout{Slots: []fsm.Slots{{End: 10000}, {First: 10000, End: 16384}}, Wanted: 3}, state, seen)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
@@ -85,7 +86,7 @@ type memory struct {
 	heard map[string]time.Time
 	// caught has the replicas that keep up with their leader, each with the time since when
 	// it has done so.
-	caught map[groupKey]time.Time
+	caught map[survey.Key]time.Time
 	// marks has, by group, how far the leader had applied its log in earlier rounds.
 	marks map[uint32]groupMarks
 	// short states whether a node was short of disk space when it last answered. It has
@@ -99,7 +100,7 @@ type memory struct {
 	// splitWait is what the next split waits for, if anything.
 	splitWait plan.Waiting
 	// facts is what the replicas have said, and room how many bytes each node that watches its disk may still use.
-	facts map[groupKey]*peerv1.GroupStatus
+	facts survey.Replicas
 	room  map[string]uint64
 	// outdated has the nodes whose release can lose the child of a split.
 	outdated map[string]bool
@@ -107,7 +108,7 @@ type memory struct {
 
 func newMemory() memory {
 	return memory{
-		heard: map[string]time.Time{}, caught: map[groupKey]time.Time{}, marks: map[uint32]groupMarks{}, short: map[string]bool{},
+		heard: map[string]time.Time{}, caught: map[survey.Key]time.Time{}, marks: map[uint32]groupMarks{}, short: map[string]bool{},
 		full: map[string]time.Time{}, room: map[string]uint64{}, outdated: map[string]bool{},
 	}
 }
@@ -160,13 +161,13 @@ func (p *placer) gatherState(ctx context.Context) (plan.State, []plan.Change, me
 	begun := maps.Clone(p.running) // cloned before the nodes are asked: a group whose change ends meanwhile still counts as busy
 	v := &clusterView{asked: p.now(), settleTime: p.settleTime, before: p.memory, after: newMemory()}
 	p.mu.Unlock()
-	answers := p.node.askAll(ctx, nodes, false)
+	answers := p.node.asker.All(ctx, nodes, false)
 	placements := p.node.catalog.machine.Placements()
 	p.mu.Lock()
 	maps.Copy(begun, p.running)
 	p.mu.Unlock()
 
-	v.now, v.facts = p.now(), groupsByID(nodes, answers)
+	v.now, v.facts = p.now(), survey.ByReplica(nodes, answers)
 	v.after.facts = v.facts
 	catalog := p.node.catalog.machine
 	placing := catalog.Placing()
@@ -220,7 +221,7 @@ type clusterView struct {
 	settleTime    time.Duration
 	before, after memory
 	ids           []string
-	facts         map[groupKey]*peerv1.GroupStatus
+	facts         survey.Replicas
 }
 
 // node describes a node to the planner. Only the node's own answers count: gossip that
@@ -268,7 +269,7 @@ func shortOfSpace(s *typesv1.Space) bool { return s.GetLevel() > typesv1.SpaceLe
 
 // group describes a group to the planner, based on the answer of the group's leader.
 func (v *clusterView) group(g plan.Group) plan.Group {
-	leader, lead := newestLeader(g.ID, v.ids, v.facts)
+	leader, lead := survey.NewestLeader(g.ID, v.ids, v.facts)
 	if lead == nil {
 		return g
 	}
@@ -278,10 +279,10 @@ func (v *clusterView) group(g plan.Group) plan.Group {
 	g.Busy = g.Busy || !lead.GetSettled()
 	ripe := v.markLeader(g.ID, leader, lead)
 	add := func(id string, voter bool) {
-		key := groupKey{id, g.ID}
+		key := survey.Key{Node: id, Group: g.ID}
 		s := v.facts[key]
-		r := plan.Replica{Node: id, Voter: voter, Reachable: takesPart(s), Applied: s.GetAppliedIndex()}
-		if r.Reachable && (id == leader || follows(s, leader, lead)) && r.Applied >= ripe {
+		r := plan.Replica{Node: id, Voter: voter, Reachable: survey.TakesPart(s), Applied: s.GetAppliedIndex()}
+		if r.Reachable && (id == leader || survey.Follows(s, leader, lead)) && r.Applied >= ripe {
 			since, ok := v.before.caught[key]
 			if !ok {
 				since = v.now
@@ -319,9 +320,9 @@ func (v *clusterView) markLeader(id uint32, leader string, lead *peerv1.GroupSta
 // stuckReplicas lists the replicas that run, and cannot catch up.
 func (m memory) stuckReplicas(state plan.State) (list []plan.Waiting) {
 	for _, g := range state.Groups {
-		for _, l := range m.facts[groupKey{g.Leader, g.ID}].GetLaggards() {
-			if node := l.GetNode(); l.GetStuck() && takesPart(m.facts[groupKey{node, g.ID}]) {
-				why := fmt.Sprintf("%s on %s cannot catch up: %s", listGroups([]uint32{g.ID}), labelIn(state, node), l.GetWhy())
+		for _, l := range m.facts.Of(g.Leader, g.ID).GetLaggards() {
+			if node := l.GetNode(); l.GetStuck() && survey.TakesPart(m.facts.Of(node, g.ID)) {
+				why := fmt.Sprintf("%s on %s cannot catch up: %s", survey.ListGroups([]uint32{g.ID}), labelIn(state, node), l.GetWhy())
 				list = append(list, plan.Waiting{Group: g.ID, Node: node, Why: why})
 			}
 		}
@@ -335,16 +336,7 @@ func labelIn(state plan.State, id string) string {
 	for _, n := range state.Nodes {
 		names[n.ID] = n.Name
 	}
-	return label(names, id)
-}
-
-// takesPart reports whether a replica takes part in its group: it is open and not halted.
-func takesPart(s *peerv1.GroupStatus) bool {
-	switch s.GetState() {
-	case "", shard.StateHalted, shard.StateShutdown, stateRefused:
-		return false
-	}
-	return true
+	return survey.Label(names, id)
 }
 
 // planState translates a node's state in the catalog for the planner. A node that an

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -43,10 +44,10 @@ func TestFollowerKeepsUp(t *testing.T) {
 						l := &clusterView{
 							asked: begin.Add(at), now: begin.Add(at + time.Millisecond), settleTime: 2 * commit,
 							before: m, after: newMemory(),
-							ids: []string{"a", "b", "c"}, facts: map[groupKey]*peerv1.GroupStatus{
-								{"a", 1}: status(true, log.applied(at, true)),
-								{"b", 1}: status(false, log.applied(at, false)),
-								{"c", 1}: status(false, log.applied(max(0, at-10*time.Second), false)-1),
+							ids: []string{"a", "b", "c"}, facts: survey.Replicas{
+								{Node: "a", Group: 1}: status(true, log.applied(at, true)),
+								{Node: "b", Group: 1}: status(false, log.applied(at, false)),
+								{Node: "c", Group: 1}: status(false, log.applied(max(0, at-10*time.Second), false)-1),
 							},
 						}
 						g, m = l.group(plan.Group{ID: 1}), l.after

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/shard/store"
 )
 
@@ -197,8 +197,8 @@ func (r *reach) successor(ctx context.Context, group uint32, asked string, heard
 func (r *reach) askReplicas(ctx context.Context, group uint32, voters []string) (leader string, answered int) {
 	ctx, cancel := context.WithTimeout(ctx, r.tenths(probePatience))
 	defer cancel()
-	said := r.node.askMembers(ctx, group, voters, func(map[groupKey]*peerv1.GroupStatus) bool { return false })
-	leader, _ = newestLeader(group, voters, said)
+	said := r.node.asker.Members(ctx, group, voters, func(survey.Replicas) bool { return false })
+	leader, _ = survey.NewestLeader(group, voters, said)
 	return leader, len(said)
 }
 

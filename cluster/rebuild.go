@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/failpoint"
 	"github.com/spexio/spex/internal/filesys"
@@ -169,23 +170,23 @@ func markerOf(files *store.Group) (id string, err error) {
 // livesWithout returns the status of a shard's leader, if the voters on other nodes are a majority that is up to date.
 // Only then is the replica on this node not needed, not even for its vote.
 func (n *Node) livesWithout(ctx context.Context, id uint32) (*peerv1.GroupStatus, error) {
-	leader, lead := n.leaderStatus(ctx, id)
+	leader, lead := n.asker.Leader(ctx, id)
 	if lead == nil || leader == n.cfg.Self.GetId() {
 		return nil, errors.New("no other node leads the shard")
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
 	defer cancel()
-	enough := func(said map[groupKey]*peerv1.GroupStatus) bool {
+	enough := func(said survey.Replicas) bool {
 		current := 0
 		for _, s := range said {
-			if takesPart(s) && follows(s, leader, lead) && s.GetLastIndex() >= lead.GetCommitIndex() {
+			if survey.TakesPart(s) && survey.Follows(s, leader, lead) && s.GetLastIndex() >= lead.GetCommitIndex() {
 				current++
 			}
 		}
 		return current > len(lead.GetVoters())/2
 	}
 	others := slices.DeleteFunc(slices.Clone(lead.GetVoters()), func(v string) bool { return v == n.cfg.Self.GetId() })
-	if !enough(n.askMembers(ctx, id, others, enough)) {
+	if !enough(n.asker.Members(ctx, id, others, enough)) {
 		return nil, fmt.Errorf("fewer than %d voters on other nodes are up to date", len(lead.GetVoters())/2+1)
 	}
 	return lead, nil

@@ -179,7 +179,7 @@ func (n *Node) deleteMoved(ctx context.Context, id uint32) error {
 // configuration, this node is no longer a member of the shard. Otherwise it fails.
 func (n *Node) termIfNotMember(ctx context.Context, id uint32) (term uint64, err error) {
 	self := n.cfg.Self.GetId()
-	_, lead := n.leaderStatus(ctx, id)
+	_, lead := n.asker.Leader(ctx, id)
 	switch {
 	case lead == nil:
 		return 0, errors.New("no leader of the shard was found")

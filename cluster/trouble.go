@@ -2,15 +2,12 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/shard/store"
+	"github.com/spexio/spex/cluster/internal/survey"
 )
 
 const (
@@ -52,7 +49,7 @@ func (n *Node) Unopened() string {
 	if ids = slices.DeleteFunc(ids, func(id uint32) bool { return !n.placedHere(id) }); len(ids) == 0 {
 		return ""
 	}
-	return "it cannot open " + listGroups(ids) + ": its log and `spex cluster status` say why"
+	return "it cannot open " + survey.ListGroups(ids) + ": its log and `spex cluster status` say why"
 }
 
 // leaderless follows since when the groups of a node have no leader.
@@ -129,7 +126,7 @@ func (l *leaderless) describe(now time.Time) string {
 	if len(ids) == 0 {
 		return ""
 	}
-	return "it reaches no leader of " + listGroups(ids) + ": most nodes that vote there are down, cut off or behind"
+	return "it reaches no leader of " + survey.ListGroups(ids) + ": most nodes that vote there are down, cut off or behind"
 }
 
 // explain logs why groups have no leader, in one line for each new reason.
@@ -141,10 +138,10 @@ func (l *leaderless) explain(ctx context.Context, now time.Time) {
 	}
 	l.explained = now
 	nodes := l.node.catalog.machine.Nodes()
-	all := reportsOf(nodes, l.node.askAll(ctx, nodes, false))
+	all := survey.Of(nodes, l.node.asker.All(ctx, nodes, false))
 	counted, byReason := l.groups(now, false), map[string][]uint32{}
 	for _, id := range ids {
-		why := all.about(id, l.node.catalog.machine).whyNoLeader()
+		why := all.About(id, l.node.catalog.machine).WhyNoLeader()
 		if why == "" && slices.Contains(counted, id) {
 			why = "this node does not hear the leader that other nodes have"
 		}
@@ -153,24 +150,6 @@ func (l *leaderless) explain(ctx context.Context, now time.Time) {
 		}
 	}
 	for _, why := range slices.Sorted(maps.Keys(byReason)) {
-		l.node.log.Warn("there is no leader, so requests wait or fail", "for", listGroups(byReason[why]), "why", why)
+		l.node.log.Warn("there is no leader, so requests wait or fail", "for", survey.ListGroups(byReason[why]), "why", why)
 	}
-}
-
-// listGroups sorts ids, and names the first of these groups.
-func listGroups(ids []uint32) string {
-	slices.Sort(ids)
-	const most = 8
-	names := make([]string, 0, most)
-	for _, id := range ids[:min(len(ids), most)] {
-		if id == store.CatalogGroup {
-			names = append(names, "the catalog")
-		} else {
-			names = append(names, "shard "+strconv.FormatUint(uint64(id), 10))
-		}
-	}
-	if more := len(ids) - most; more > 0 {
-		names = append(names, fmt.Sprintf("%d more", more))
-	}
-	return strings.Join(names, ", ")
 }

@@ -1,4 +1,4 @@
-package cluster
+package survey
 
 import (
 	"testing"
@@ -27,11 +27,11 @@ func TestWhyAGroupHasNoLeader(t *testing.T) {
 		"no replica that runs has the data: n3 does not respond":                                                         {"a": empty, "b": empty},
 		"enough voters run, but have not elected one: if that lasts, check that the nodes reach each other's peer ports": {"a": candidate, "b": candidate},
 	} {
-		g := groupReports{nodeReports{said: map[groupKey]*peerv1.GroupStatus{}, names: map[string]string{"a": "n1", "b": "n2", "c": "n3"}}, 4, voters}
+		g := Group{Reports{Said: Replicas{}, Names: map[string]string{"a": "n1", "b": "n2", "c": "n3"}}, 4, voters}
 		for node, s := range reports {
-			g.said[groupKey{node, anyGroup}], g.said[groupKey{node, 4}] = nil, s
+			g.Said[Key{node, anyGroup}], g.Said[Key{node, 4}] = nil, s
 		}
-		if got := g.whyNoLeader(); got != want {
+		if got := g.WhyNoLeader(); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}

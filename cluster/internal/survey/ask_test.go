@@ -1,4 +1,4 @@
-package cluster
+package survey
 
 import (
 	"context"
@@ -11,12 +11,12 @@ import (
 // caller has, and answers with the hashes that it has before the caller gives up.
 func TestPatienceOfAStatus(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for caller, want := range map[time.Duration]time.Duration{10 * time.Second: 9 * time.Second, time.Minute: 54 * time.Second, time.Second: statusPatience} {
+		for caller, want := range map[time.Duration]time.Duration{10 * time.Second: 9 * time.Second, time.Minute: 54 * time.Second, time.Second: Patience} {
 			ctx, cancel := context.WithTimeout(t.Context(), caller)
 			if got := patienceOf(ctx, true); got != want {
 				t.Errorf("hashes within %v: %v, want %v", caller, got, want)
 			}
-			if got := patienceOf(ctx, false); got != statusPatience {
+			if got := patienceOf(ctx, false); got != Patience {
 				t.Errorf("no hashes within %v: %v", caller, got)
 			}
 			cancel()
