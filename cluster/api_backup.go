@@ -90,7 +90,7 @@ func (n *Node) readShard(ctx context.Context, id uint32, send func([]byte) error
 func (n *Node) PeerReadState(ctx context.Context, req *peerv1.ReadStateRequest, send func([]byte) error) error {
 	r, err := n.replica(req.GetTarget().GetGroup())
 	if r == nil {
-		return n.notHere(req.GetTarget().GetGroup(), err)
+		return notHere(req.GetTarget().GetGroup(), err)
 	}
 	if err := r.group.WaitApplied(ctx, req.GetIndex()); err != nil {
 		return err
@@ -187,12 +187,12 @@ func (n *Node) Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1
 		if err == nil && req.GetBegin() != nil { // no shard splits from now on, but one may just have
 			err = n.catalog.refresh(ctx)
 		}
-		if resp.Ranges = n.slotRanges(); err == nil {
+		if resp.Ranges = n.router.slotRanges(); err == nil {
 			resp.Revision = res.Version
 		}
 		return resp, err
 	}
-	resp.Ranges = n.slotRanges()
+	resp.Ranges = n.router.slotRanges()
 	ask := &peerv1.ProposeRequest{Target: &peerv1.Target{Group: shard}, Command: cmd}
 	done, err := onLeader(ctx, n, shard, writes, ask, n.Propose, n.cfg.Peers.Propose)
 	if err == nil && done.GetError() != nil {
@@ -205,7 +205,7 @@ func (n *Node) Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1
 func (n *Node) proposeRestored(ctx context.Context, id uint32, cmd *statev1.Command) (*peerv1.ProposeResponse, error) {
 	r, err := n.replica(id)
 	if r == nil || !states.Restores(cmd) {
-		return nil, n.notHere(id, err)
+		return nil, notHere(id, err)
 	}
 	applied, err := r.group.Propose(ctx, proto.CloneOf(cmd))
 	if err != nil {

@@ -28,7 +28,7 @@ func (n *Node) ListInstances(ctx context.Context, req *spexv1.ListInstancesReque
 	if req.GetOrder() != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
 		return n.listNewest(ctx, req)
 	}
-	w, err := n.beginWalk(ctx, req.GetPageToken())
+	w, err := n.router.beginWalk(ctx, req.GetPageToken())
 	if err != nil {
 		return nil, err
 	}

@@ -72,7 +72,7 @@ func (n *Node) migrationTarget(ctx context.Context, req *spexv1.MigrateInstances
 // shard at its first failure, and returns the next token. A response is empty if splits have moved all that was asked for.
 func (n *Node) walkShards(ctx context.Context, token string, request func(after string) *peerv1.ForwardRequest,
 	add func(*peerv1.ForwardResponse) (next string, enough bool)) (string, []*spexv1.ShardFailure, error) {
-	walk, err := n.beginWalk(ctx, token)
+	walk, err := n.router.beginWalk(ctx, token)
 	if err != nil {
 		return "", nil, err
 	}

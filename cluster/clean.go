@@ -183,7 +183,7 @@ func (n *Node) pad(ctx context.Context, id uint32) error {
 func (n *Node) padHere(ctx context.Context, id uint32) error {
 	r, err := n.replica(id)
 	if r == nil {
-		return n.notHere(id, err)
+		return notHere(id, err)
 	}
 	term, leading := r.group.Leading()
 	if !leading {

@@ -20,17 +20,6 @@ func inDoubt(err error) error {
 	return &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: fmt.Sprintf("the request may or may not have been applied (%v)"+api.SendAgain, err)}
 }
 
-// maybeApplied returns err for a request of which an earlier part or attempt may have been applied.
-func maybeApplied(err error) error {
-	e := api.ErrorOf(err)
-	if e == nil || !e.NotApplied {
-		return err
-	}
-	open := *e
-	open.NotApplied = false
-	return &open
-}
-
 // inEffect returns the error for a command that was applied, but whose effect this
 // node did not see in time.
 func (n *Node) inEffect(err error) error {
@@ -41,15 +30,4 @@ func (n *Node) inEffect(err error) error {
 
 func (n *Node) unavailable(format string, args ...any) *fsm.Error {
 	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
-}
-
-func (n *Node) notHere(id uint32, refused error) error {
-	if refused != nil {
-		e := n.unavailable("shard %d cannot be opened on this node: %v", id, refused)
-		e.Shard = id
-		return e
-	}
-	e := fsm.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "this node has no replica of shard %d", id)
-	e.Shard = id
-	return e
 }

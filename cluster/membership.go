@@ -26,7 +26,7 @@ func (n *Node) ChangeMembership(ctx context.Context, req *peerv1.ChangeMembershi
 	g, ok := n.host.Get(id)
 	if !ok {
 		_, err := n.replica(id)
-		return nil, n.notHere(id, err)
+		return nil, notHere(id, err)
 	}
 	c := shard.MemberChange{
 		Kind: changeKinds[req.GetKind()], Node: req.GetNode(), Voters: req.GetExpectedVoters(), Nonvoters: req.GetExpectedNonvoters(),

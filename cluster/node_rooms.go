@@ -48,3 +48,22 @@ func (n *Node) newAsker() *survey.Asker {
 		},
 	}
 }
+
+func (n *Node) newRouter() *router {
+	return newRouter(routeNode{
+		ID: n.cfg.Self.GetId(), Budget: n.cfg.RouteBudget, Catalog: n.catalog.machine, Refresh: n.catalog.refresh, Hints: n.cfg.Hints, Asker: n.asker,
+		Ask: n.askPeer, Watch: n.cfg.background.watch, Jitter: n.cfg.jitter,
+		Group: func(id uint32) (routeGroup, bool) { return n.host.Get(id) },
+		Holds: func(id uint32) bool {
+			r, _ := n.replica(id)
+			return r != nil
+		},
+		Serve: func(ctx context.Context, id uint32, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+			r, err := n.replica(id)
+			if r == nil {
+				return nil, notHere(id, err)
+			}
+			return r.serve(ctx, req)
+		},
+	})
+}

@@ -56,7 +56,7 @@ func (n *Node) DeleteMatching(ctx context.Context, req *spexv1.DeleteMatchingReq
 	if err := n.catalog.checkWhere(ctx, &n.queries, req.GetWhere()); err != nil {
 		return nil, err
 	}
-	w, err := n.beginWalk(ctx, req.GetPageToken())
+	w, err := n.router.beginWalk(ctx, req.GetPageToken())
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/survey"
+	"github.com/spexio/spex/internal/signal"
 	"github.com/spexio/spex/shard/store"
 )
 
@@ -30,7 +31,8 @@ const (
 // leader can answer fail before the whole route budget has passed. reach probes only for
 // requests that wait for an answer, and only while this node knows no leader of the group.
 type reach struct {
-	node *Node
+	node   *routeNode
+	router *router
 
 	mu     sync.Mutex // guards probes
 	probes map[uint32]*probe
@@ -54,13 +56,13 @@ func (r *reach) watch(ctx context.Context, cancel context.CancelFunc, group uint
 		wait = 0
 	}
 	var cut error
-	unwatch := r.node.cfg.background.watch(wait, func() {
+	unwatch := r.node.Watch(wait, func() {
 		for ctx.Err() == nil {
 			if found := r.cutOff(ctx, group); found != nil && ctx.Err() == nil {
 				cut = found
 				cancel()
 			}
-			_ = sleep(ctx, r.tenths(probePatience))
+			_ = signal.Sleep(ctx, r.tenths(probePatience))
 		}
 	})
 	return func() error {
@@ -71,7 +73,7 @@ func (r *reach) watch(ctx context.Context, cancel context.CancelFunc, group uint
 }
 
 func (r *reach) tenths(n int) time.Duration {
-	return time.Duration(n) * r.node.cfg.RouteBudget / 10
+	return time.Duration(n) * r.node.Budget / 10
 }
 
 // cutOff returns why no leader of the group can answer a request of this node, or nil
@@ -146,7 +148,7 @@ func (r *reach) forgetProbe(group uint32) {
 }
 
 func (r *reach) leaderKnown(group uint32) bool {
-	g, here := r.node.host.Get(group)
+	g, here := r.node.Group(group)
 	if !here {
 		return false
 	}
@@ -158,7 +160,7 @@ func (r *reach) leaderKnown(group uint32) bool {
 func (r *reach) findCutOff(ctx context.Context, group uint32) error {
 	voters, name := r.voters(group)
 	leader, answered := r.askReplicas(ctx, group, voters)
-	if _, here := r.node.host.Get(group); !here && 2*answered <= len(voters) {
+	if _, here := r.node.Group(group); !here && 2*answered <= len(voters) {
 		// Too few replicas answered, so this node seems to be cut off. A replica of the group
 		// on this node would confirm that, because it would know no leader either. This node
 		// has none, and the others may only have been slow for a moment, so ask them a second
@@ -169,7 +171,7 @@ func (r *reach) findCutOff(ctx context.Context, group uint32) error {
 		return nil
 	}
 	own := ""
-	if slices.Contains(voters, r.node.cfg.Self.GetId()) {
+	if slices.Contains(voters, r.node.ID) {
 		own = ", its own included"
 	}
 	return fmt.Errorf("this node is cut off: of the %d replicas of %s, it reaches %d%s, which is not a majority", len(voters), name, answered, own)
@@ -181,7 +183,7 @@ func (r *reach) findCutOff(ctx context.Context, group uint32) error {
 // other way to learn that the former leader hangs or was cut off.
 func (r *reach) successor(ctx context.Context, group uint32, asked string, heard uint64) string {
 	for waited := usualAnswer; ; waited = 0 {
-		if leader := r.node.router.awaitLeader(ctx, group, asked, heard, r.tenths(probePatience)-waited); leader != "" || ctx.Err() != nil {
+		if leader := r.router.awaitLeader(ctx, group, asked, heard, r.tenths(probePatience)-waited); leader != "" || ctx.Err() != nil {
 			return leader
 		}
 		voters, _ := r.voters(group)
@@ -197,7 +199,7 @@ func (r *reach) successor(ctx context.Context, group uint32, asked string, heard
 func (r *reach) askReplicas(ctx context.Context, group uint32, voters []string) (leader string, answered int) {
 	ctx, cancel := context.WithTimeout(ctx, r.tenths(probePatience))
 	defer cancel()
-	said := r.node.asker.Members(ctx, group, voters, func(survey.Replicas) bool { return false })
+	said := r.node.Asker.Members(ctx, group, voters, func(survey.Replicas) bool { return false })
 	leader, _ = survey.NewestLeader(group, voters, said)
 	return leader, len(said)
 }
@@ -209,9 +211,9 @@ func (r *reach) voters(group uint32) (ids []string, name string) {
 	if group != store.CatalogGroup {
 		name = fmt.Sprintf("shard %d", group)
 	}
-	placed := r.node.catalog.machine.Placement(group).GetReplicas()
+	placed := r.node.Catalog.Placement(group).GetReplicas()
 	// A replica that is being removed may not know the voters that replaced it.
-	if g, here := r.node.host.Get(group); here && (len(placed) == 0 || slices.Contains(placed, r.node.cfg.Self.GetId())) {
+	if g, here := r.node.Group(group); here && (len(placed) == 0 || slices.Contains(placed, r.node.ID)) {
 		if ids, _ = g.Members(); len(ids) > 0 {
 			return ids, name
 		}

@@ -69,7 +69,7 @@ func readOwned[Resp any](ctx context.Context, r *replica, req instanceRead, read
 // whileOwned returns a context that ends when a split moves an identifier.
 func (r *replica) whileOwned(ctx context.Context, key fsm.Key) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	unwatch := r.node.cfg.background.watch(firstPause, func() {
+	unwatch := r.node.cfg.background.watch(shortPause, func() {
 		defer cancel()
 		for divided := r.divided.Changed(); ctx.Err() == nil && r.machine.CheckOwned(key) == nil; {
 			select {

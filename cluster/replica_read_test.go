@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/internal/catalogtest"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/kv"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -57,7 +58,7 @@ func TestAStaleReadLeavesAReplicaThatCannotRead(t *testing.T) {
 		peers := cannedPeers{response: &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Get{Get: elsewhere}}}
 		n := newNode(NodeConfig{Self: &statev1.Node{Id: "a"}, Peers: peers, groups: reachGroups{}})
 		defer n.stop()
-		formCatalog(t, n, tc.replicas...)
+		catalogtest.Form(t, n.catalog.machine, tc.replicas...)
 		machine := shardWithInstances(t)
 		n.replicas[1] = &replica{id: 1, node: n, machine: machine, group: leadingGroup{}}
 		req := &spexv1.GetInstanceRequest{Namespace: "default", Id: "o-1", Consistency: spexv1.Consistency_CONSISTENCY_STALE}
@@ -77,7 +78,7 @@ func TestAStaleReadLeavesAReplicaThatCannotRead(t *testing.T) {
 func TestAnOlderNodeGetsNoPagesByTime(t *testing.T) {
 	n := newNode(NodeConfig{Self: &statev1.Node{Id: "a"}, groups: reachGroups{}, Now: time.Now})
 	defer n.stop()
-	formCatalog(t, n, "a")
+	catalogtest.Form(t, n.catalog.machine, "a")
 	r := &replica{id: 1, node: n, machine: shardWithInstances(t), group: leadingGroup{}}
 	list := &spexv1.ListInstancesRequest{Namespace: "default", Order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, Consistency: spexv1.Consistency_CONSISTENCY_STALE}
 	for _, slots := range []*peerv1.SlotSpan{nil, {End: fsm.AllSlots().End}} {

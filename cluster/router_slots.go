@@ -9,8 +9,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
-	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // The catalog of a router may be behind a split, or have no majority to publish one. So the catalog only says whom to ask
@@ -65,7 +64,7 @@ func (r *router) noteChild(parent, child uint32) {
 // replicasOf returns the nodes that hold a shard. A child that the catalog here does not know yet began on those of its parent.
 func (r *router) replicasOf(id uint32) []string {
 	for id != 0 {
-		if p := r.node.catalog.machine.Placement(id); p != nil {
+		if p := r.node.Catalog.Placement(id); p != nil {
 			return p.GetReplicas()
 		}
 		r.mu.Lock()
@@ -83,7 +82,7 @@ type part struct {
 
 // parts returns all slots as the catalog here divides them, by shard id. It returns nil without a catalog.
 func (r *router) parts() (list []part) {
-	for i, slots := range r.node.catalog.machine.Layout().Slots {
+	for i, slots := range r.node.Catalog.Layout().Slots {
 		list = append(list, part{uint32(i + 1), slots})
 	}
 	return list
@@ -153,48 +152,17 @@ func (r *router) onAll(ctx context.Context, stale bool, request func() *peerv1.F
 	return answers
 }
 
-// serveSlots is the other side of onSlots.
-func (r *replica) serveSlots(ctx context.Context, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
-	asked := fsm.Slots{First: req.GetSlots().GetFirst(), End: req.GetSlots().GetEnd()}
-	for {
-		before := r.machine.Splits()
-		if len(before) > 0 && before[len(before)-1].GetFirst() <= asked.First {
-			return &peerv1.ForwardResponse{Splits: before}, nil
-		}
-		resp, err := r.serveKind(ctx, req)
-		after := r.machine.Splits()
-		switch {
-		case len(after) != len(before) && effectOf(req) == reads:
-			continue
-		case err != nil:
-			return nil, err
-		case !r.ownsAtMost(asked, after):
-			return nil, r.behindSplit()
-		case req.GetMigrate() == nil: // a migration knows which splits its entry has seen
-			resp.Splits = after
-		}
-		return resp, nil
+// slotRanges returns the slots of each shard in the order of the slots, or nil while the node does not have the catalog.
+// They change only with the number of shards.
+func (r *router) slotRanges() []*spexv1.SlotRange {
+	if known := r.ranges.Load(); known != nil && len(*known) == int(r.node.Catalog.Cluster().Shards) {
+		return *known
 	}
-}
-
-// ownsAtMost reports whether the shard, after some splits, has no other slots than the given ones.
-func (r *replica) ownsAtMost(slots fsm.Slots, splits []*statev1.Split) bool {
-	owned := r.node.catalog.machine.FirstSlots(r.id)
-	if len(splits) > 0 {
-		last := splits[len(splits)-1]
-		owned = fsm.Slots{First: last.GetParentFirst(), End: last.GetFirst()}
-	} else if origin := r.machine.Origin(); origin != nil {
-		owned = fsm.ChildSlots(origin)
-	} else if owned.Len() == 0 { // this node has no catalog yet
-		_, leading := r.group.Leading()
-		return leading
+	var ranges []*spexv1.SlotRange
+	for i, slots := range r.node.Catalog.Layout().Slots {
+		ranges = append(ranges, &spexv1.SlotRange{FirstSlot: slots.First, Shard: uint32(i + 1)})
 	}
-	return owned.Overlap(slots) == owned
-}
-
-// behindSplit is the error of a replica that has yet to apply a split which its caller knows. Another replica may have.
-func (r *replica) behindSplit() error {
-	e := fsm.Errorf(typesv1.Reason_REASON_WRONG_TARGET, "the replica of shard %d on this node has not caught up with a split yet: try again", r.id)
-	e.Shard = r.id
-	return e
+	slices.SortFunc(ranges, func(a, b *spexv1.SlotRange) int { return cmp.Compare(a.GetFirstSlot(), b.GetFirstSlot()) })
+	r.ranges.Store(&ranges)
+	return ranges
 }

@@ -39,25 +39,25 @@ type walkPiece struct {
 }
 
 // beginWalk begins a walk at a page token, which may be empty.
-func (n *Node) beginWalk(ctx context.Context, token string) (*slotWalk, error) {
-	layout := n.catalog.machine.Layout()
+func (r *router) beginWalk(ctx context.Context, token string) (*slotWalk, error) {
+	layout := r.node.Catalog.Layout()
 	if len(layout.Slots) == 0 {
-		return nil, n.unavailable("this node does not have the catalog yet: try again, or ask another node")
+		return nil, routeUnavailable("this node does not have the catalog yet: try again, or ask another node")
 	}
 	place, ok := walkPlace{shards: uint32(len(layout.Slots)), shard: 1}, true
 	if token != "" {
 		place, ok = parseWalkToken(token)
 	}
 	if ok && !place.knownIn(layout) { // a node that knows of a later split may have made the token
-		if err := n.catalog.refresh(ctx); err != nil {
+		if err := r.node.Refresh(ctx); err != nil {
 			return nil, err
 		}
-		layout = n.catalog.machine.Layout()
+		layout = r.node.Catalog.Layout()
 	}
 	if !ok || !place.knownIn(layout) {
 		return nil, api.BadPageToken()
 	}
-	w := &slotWalk{router: n.router}
+	w := &slotWalk{router: r}
 	if !w.resume(layout, place) {
 		return nil, api.BadPageToken()
 	}

@@ -114,7 +114,7 @@ func (r *replica) proposeSplit(ctx context.Context, s *statev1.Split) error {
 
 // finishSplit has the catalog publish this shard, which a split has made.
 func (r *replica) finishSplit(ctx context.Context, origin *statev1.Split) {
-	for pause := firstPause; !r.node.catalog.machine.Placement(r.id).GetFormed(); pause = min(2*pause, time.Second) {
+	for pause := shortPause; !r.node.catalog.machine.Placement(r.id).GetFormed(); pause = min(2*pause, time.Second) {
 		failpoint.Hit("cluster/split-before-finish")
 		if r.node.cfg.AtSplit(ctx, "before-finish") != nil {
 			return

@@ -98,7 +98,7 @@ func (n *Node) routeSteps(ctx context.Context, id uint32, steps []*batch.Step, d
 		} else if r, refused := n.replica(id); r != nil {
 			err = r.serveSteps(ctx, steps, done)
 		} else {
-			err = n.notHere(id, refused)
+			err = notHere(id, refused)
 		}
 		doubt = doubt || err != nil && !api.ErrorDetail(err).GetNotApplied()
 		return err

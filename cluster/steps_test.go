@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/batch"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -34,11 +34,9 @@ func (p changingLeaders) Forward(_ context.Context, to string, _ *peerv1.Forward
 
 func TestNotAppliedCoversEveryAttempt(t *testing.T) {
 	for _, peers := range []changingLeaders{{}, {whole: true}, {inDoubt: true}, {inDoubt: true, whole: true}} {
-		n := &Node{
-			cfg:  NodeConfig{Peers: peers, Hints: gossip.NewLeaderHints(), RouteBudget: time.Minute, background: onlyThis{}},
-			host: reachGroups{group: &reachGroup{leader: "old"}},
-		}
-		n.router = newRouter(n)
+		n := newNode(NodeConfig{Self: &statev1.Node{Id: "a"}, Peers: peers, RouteBudget: time.Minute, background: onlyThis{},
+			groups: reachGroups{group: &reachGroup{leader: "old"}}})
+		defer n.stop()
 		steps := batch.Of(&spexv1.TransitionRequest{Id: "x", RequestId: "r"})
 		n.routeSteps(t.Context(), 1, steps, false, batch.Ignore)
 		if got := steps[0].Err; got.GetReason() != typesv1.Reason_REASON_LIMIT_EXCEEDED || got.GetNotApplied() == peers.inDoubt {
