@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/auth"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/cluster/states"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
@@ -71,11 +72,11 @@ func (n *Node) readShard(ctx context.Context, id uint32, send func([]byte) error
 		return err
 	}
 	target := &peerv1.Target{Group: id}
-	read, err := onLeader(ctx, n, id, reads, &peerv1.ReadIndexRequest{Target: target}, n.ReadIndex, n.cfg.Peers.ReadIndex)
+	read, err := onLeader(ctx, n, id, route.Reads, &peerv1.ReadIndexRequest{Target: target}, n.ReadIndex, n.cfg.Peers.ReadIndex)
 	if err != nil {
 		return err
 	}
-	leader, self := n.router.leaderOf(id), n.cfg.Self.GetId()
+	leader, self := n.router.LeaderOf(id), n.cfg.Self.GetId()
 	replicas := states.Order(p.GetReplicas(), self, leader)
 	return states.Ask(ctx, replicas, stateHole, send, func(ctx context.Context, node string, send func([]byte) error) error {
 		ask := &peerv1.ReadStateRequest{Target: target, Index: read.GetIndex()}
@@ -90,7 +91,7 @@ func (n *Node) readShard(ctx context.Context, id uint32, send func([]byte) error
 func (n *Node) PeerReadState(ctx context.Context, req *peerv1.ReadStateRequest, send func([]byte) error) error {
 	r, err := n.replica(req.GetTarget().GetGroup())
 	if r == nil {
-		return notHere(req.GetTarget().GetGroup(), err)
+		return route.NotHere(req.GetTarget().GetGroup(), err)
 	}
 	if err := r.group.WaitApplied(ctx, req.GetIndex()); err != nil {
 		return err
@@ -187,14 +188,14 @@ func (n *Node) Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1
 		if err == nil && req.GetBegin() != nil { // no shard splits from now on, but one may just have
 			err = n.catalog.refresh(ctx)
 		}
-		if resp.Ranges = n.router.slotRanges(); err == nil {
+		if resp.Ranges = n.router.SlotRanges(); err == nil {
 			resp.Revision = res.Version
 		}
 		return resp, err
 	}
-	resp.Ranges = n.router.slotRanges()
+	resp.Ranges = n.router.SlotRanges()
 	ask := &peerv1.ProposeRequest{Target: &peerv1.Target{Group: shard}, Command: cmd}
-	done, err := onLeader(ctx, n, shard, writes, ask, n.Propose, n.cfg.Peers.Propose)
+	done, err := onLeader(ctx, n, shard, route.Writes, ask, n.Propose, n.cfg.Peers.Propose)
 	if err == nil && done.GetError() != nil {
 		err = fsm.ErrorFromDetail(done.GetError())
 	}
@@ -205,7 +206,7 @@ func (n *Node) Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1
 func (n *Node) proposeRestored(ctx context.Context, id uint32, cmd *statev1.Command) (*peerv1.ProposeResponse, error) {
 	r, err := n.replica(id)
 	if r == nil || !states.Restores(cmd) {
-		return nil, notHere(id, err)
+		return nil, route.NotHere(id, err)
 	}
 	applied, err := r.group.Propose(ctx, proto.CloneOf(cmd))
 	if err != nil {

@@ -25,16 +25,16 @@ func (n *Node) CountInstances(ctx context.Context, req *spexv1.CountInstancesReq
 	}
 	var counts []*spexv1.CountInstancesResponse
 	var failures []*spexv1.ShardFailure
-	for _, a := range n.router.onAll(ctx, stale(req.GetConsistency()), ask) {
-		switch reason := fsm.ReasonOf(a.err); {
-		case a.err == nil:
-			counts = append(counts, a.resp.GetCount())
+	for _, a := range n.router.OnAll(ctx, stale(req.GetConsistency()), ask) {
+		switch reason := fsm.ReasonOf(a.Err); {
+		case a.Err == nil:
+			counts = append(counts, a.Resp.GetCount())
 		case reason == typesv1.Reason_REASON_LIMIT_EXCEEDED:
-			return nil, a.err
+			return nil, a.Err
 		case reason == invalidArgument: // the request is valid, so the node does not know its kind
-			failures = append(failures, shardFailure(a.shard, olderNode(a.shard, "count instances")))
+			failures = append(failures, shardFailure(a.Shard, olderNode(a.Shard, "count instances")))
 		default:
-			failures = append(failures, shardFailure(a.shard, a.err))
+			failures = append(failures, shardFailure(a.Shard, a.Err))
 		}
 	}
 	resp := api.MergeCounts(counts, int(req.GetLimit()))

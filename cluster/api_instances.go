@@ -61,7 +61,7 @@ type beginning interface {
 // version that this node takes for the newest, beginInstance also reads the catalog
 // linearizably, and sends the request once more.
 func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(version uint64, refused string) *peerv1.ForwardRequest) (*spexv1.StepResponse, error) {
-	if _, err := n.router.shardOf(req.GetNamespace(), req.GetId()); err != nil {
+	if _, err := n.router.ShardOf(req.GetNamespace(), req.GetId()); err != nil {
 		return nil, err
 	}
 	if req.GetMinCatalogIndex() > n.catalog.machine.Applied() {
@@ -73,7 +73,7 @@ func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(ve
 	for current := false; ; current = true {
 		version, refused := n.catalog.machine.VersionForNew(req.GetNamespace(), req.GetSpec(), req.GetSpecVersion())
 		if current || refused == "" {
-			resp, err := n.router.onInstance(ctx, keyOf(req), false, forward(version, refused))
+			resp, err := n.router.OnInstance(ctx, keyOf(req), false, forward(version, refused))
 			behind := req.GetSpecVersion() == 0 && fsm.ReasonOf(err) == typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND
 			if current || !behind {
 				return resp.GetInit(), err
@@ -87,7 +87,7 @@ func (n *Node) beginInstance(ctx context.Context, req beginning, forward func(ve
 
 // DeleteInstance deletes an instance.
 func (n *Node) DeleteInstance(ctx context.Context, req *spexv1.DeleteInstanceRequest) (*spexv1.DeleteInstanceResponse, error) {
-	resp, err := n.router.onInstance(ctx, keyOf(req), false, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Delete{Delete: req}})
+	resp, err := n.router.OnInstance(ctx, keyOf(req), false, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Delete{Delete: req}})
 	return resp.GetDelete(), err
 }
 
@@ -95,13 +95,13 @@ func stale(c spexv1.Consistency) bool { return c == spexv1.Consistency_CONSISTEN
 
 // GetInstance reads an instance without its history.
 func (n *Node) GetInstance(ctx context.Context, req *spexv1.GetInstanceRequest) (*spexv1.GetInstanceResponse, error) {
-	resp, err := n.router.onInstance(ctx, keyOf(req), stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Get{Get: req}})
+	resp, err := n.router.OnInstance(ctx, keyOf(req), stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Get{Get: req}})
 	return resp.GetGet(), err
 }
 
 // GetHistory reads a page of an instance's history.
 func (n *Node) GetHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error) {
-	resp, err := n.router.onInstance(ctx, keyOf(req), stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_History{History: req}})
+	resp, err := n.router.OnInstance(ctx, keyOf(req), stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_History{History: req}})
 	return resp.GetHistory(), err
 }
 
@@ -115,15 +115,15 @@ func (n *Node) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsReq
 	defer cancel()
 	resp := &spexv1.ListDeviationsResponse{}
 	var answers []*spexv1.ListDeviationsResponse
-	for _, a := range n.router.onAll(ctx, stale(req.GetConsistency()), func() *peerv1.ForwardRequest {
+	for _, a := range n.router.OnAll(ctx, stale(req.GetConsistency()), func() *peerv1.ForwardRequest {
 		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Deviations{Deviations: req}}
 	}) {
-		if a.err != nil {
-			resp.Failures = append(resp.Failures, &spexv1.ShardFailure{Shard: a.shard, Error: api.ErrorDetail(a.err)})
+		if a.Err != nil {
+			resp.Failures = append(resp.Failures, &spexv1.ShardFailure{Shard: a.Shard, Error: api.ErrorDetail(a.Err)})
 			continue
 		}
-		answers = append(answers, a.resp.GetDeviations())
-		resp.Truncated = resp.Truncated || a.resp.GetDeviations().GetTruncated()
+		answers = append(answers, a.Resp.GetDeviations())
+		resp.Truncated = resp.Truncated || a.Resp.GetDeviations().GetTruncated()
 	}
 	found := api.MergeDeviations(answers, req)
 	limits := callctx.LimitsFrom(ctx)

@@ -28,17 +28,17 @@ func (n *Node) ListInstances(ctx context.Context, req *spexv1.ListInstancesReque
 	if req.GetOrder() != spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED {
 		return n.listNewest(ctx, req)
 	}
-	w, err := n.router.beginWalk(ctx, req.GetPageToken())
+	w, err := n.router.BeginWalk(ctx, req.GetPageToken())
 	if err != nil {
 		return nil, err
 	}
 	resp, size := &spexv1.ListInstancesResponse{}, int(req.GetPageSize())
 	paced, cancel := answerContext(ctx)
 	defer cancel()
-	for !w.done() {
-		id := w.shard()
+	for !w.Done() {
+		id := w.Shard()
 		call, cancel := callctx.WithShare(ctx, 1, listShare)
-		answer, err := w.ask(call, stale(req.GetConsistency()), listRequest(req, w.after(), size-len(resp.Instances)))
+		answer, err := w.Ask(call, stale(req.GetConsistency()), listRequest(req, w.After(), size-len(resp.Instances)))
 		cancel()
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -51,17 +51,17 @@ func (n *Node) ListInstances(ctx context.Context, req *spexv1.ListInstancesReque
 			resp.Failures = append(resp.Failures, shardFailure(id, err))
 		case filtered(req) && uint64(len(list.GetInstances())) > list.GetExamined():
 			resp.Failures = append(resp.Failures, shardFailure(id, olderNode(id, "filter instances")))
-			w.advance("")
+			w.Advance("")
 		default:
 			resp.Instances = append(resp.Instances, list.GetInstances()...)
 			addExamined(resp, list)
-			w.advance(list.GetNextPageToken())
+			w.Advance(list.GetNextPageToken())
 		}
 		if len(resp.Instances) >= size || err == nil && (enoughForOneCall(resp) || paced.Err() != nil) {
 			break
 		}
 	}
-	resp.NextPageToken = w.token()
+	resp.NextPageToken = w.Token()
 	return resp, nil
 }
 

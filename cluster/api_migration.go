@@ -72,23 +72,23 @@ func (n *Node) migrationTarget(ctx context.Context, req *spexv1.MigrateInstances
 // shard at its first failure, and returns the next token. A response is empty if splits have moved all that was asked for.
 func (n *Node) walkShards(ctx context.Context, token string, request func(after string) *peerv1.ForwardRequest,
 	add func(*peerv1.ForwardResponse) (next string, enough bool)) (string, []*spexv1.ShardFailure, error) {
-	walk, err := n.router.beginWalk(ctx, token)
+	walk, err := n.router.BeginWalk(ctx, token)
 	if err != nil {
 		return "", nil, err
 	}
 	paced, cancel := context.WithTimeout(ctx, min(n.cfg.RouteBudget, callctx.Share(ctx, 1, listShare, n.cfg.RouteBudget)))
 	defer cancel()
 	for {
-		id := walk.shard()
+		id := walk.Shard()
 		call, cancel := answerContext(ctx)
-		got, err := walk.ask(call, false, request(walk.after()))
+		got, err := walk.Ask(call, false, request(walk.After()))
 		cancel()
 		if err != nil {
-			return walk.token(), []*spexv1.ShardFailure{{Shard: id, Error: api.ErrorDetail(err)}}, nil
+			return walk.Token(), []*spexv1.ShardFailure{{Shard: id, Error: api.ErrorDetail(err)}}, nil
 		}
 		next, enough := add(got)
-		if walk.advance(next); walk.done() || enough || paced.Err() != nil {
-			return walk.token(), nil, nil
+		if walk.Advance(next); walk.Done() || enough || paced.Err() != nil {
+			return walk.Token(), nil, nil
 		}
 	}
 }

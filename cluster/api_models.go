@@ -43,14 +43,14 @@ func (n *Node) gatherModels(ctx context.Context, ask *peerv1.ReadModelsRequest) 
 	defer cancel()
 	counts := api.Counts{}
 	var failed []*spexv1.ShardFailure
-	for _, a := range n.router.onAll(short, false, func() *peerv1.ForwardRequest {
+	for _, a := range n.router.OnAll(short, false, func() *peerv1.ForwardRequest {
 		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Models{Models: ask}}
 	}) {
-		if a.err != nil {
-			failed = append(failed, &spexv1.ShardFailure{Shard: a.shard, Error: api.ErrorDetail(a.err)})
+		if a.Err != nil {
+			failed = append(failed, &spexv1.ShardFailure{Shard: a.Shard, Error: api.ErrorDetail(a.Err)})
 			continue
 		}
-		counts.Add(a.resp.GetModels().GetTallies())
+		counts.Add(a.Resp.GetModels().GetTallies())
 	}
 	return counts, failed, n.catalog.refresh(ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -23,7 +24,7 @@ func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest)
 	if cluster.Shards == 0 {
 		return nil, n.unavailable("this node does not have the catalog yet: try again, or ask another node")
 	}
-	at, err := parseTimeToken(req.GetPageToken())
+	at, err := route.ParseTimeToken(req.GetPageToken())
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +37,7 @@ func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest)
 	defer cancel()
 	for {
 		call, cancel := callctx.WithShare(ctx, 1, listShare)
-		answers := n.router.onAll(call, stale(req.GetConsistency()), func() *peerv1.ForwardRequest { return listRequest(req, api.FormatPlace(m.at), m.each) })
+		answers := n.router.OnAll(call, stale(req.GetConsistency()), func() *peerv1.ForwardRequest { return listRequest(req, api.FormatPlace(m.at), m.each) })
 		cancel()
 		more, err := m.add(answers)
 		full := len(m.page.Instances) == m.size
@@ -46,7 +47,7 @@ func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest)
 		case !more || full && !req.GetPaged():
 			return m.page, nil
 		case req.GetPaged() && (full || enoughForOneCall(m.page) || len(m.page.Failures) > 0 || paced.Err() != nil):
-			m.page.NextPageToken, m.page.ReachedTime = timeToken(m.at), timestamppb.New(m.at.At)
+			m.page.NextPageToken, m.page.ReachedTime = route.TimeToken(m.at), timestamppb.New(m.at.At)
 			return m.page, nil
 		case paced.Err() != nil:
 			return nil, tooManyToSort()
@@ -70,18 +71,18 @@ type timeMerge struct {
 
 // add takes what the shards have after m.at, up to the first place at which one of them has stopped: beyond it, that
 // shard may have more. It reports whether the list goes on.
-func (m *timeMerge) add(answers []partAnswer) (more bool, err error) {
+func (m *timeMerge) add(answers []route.PartAnswer) (more bool, err error) {
 	var found []*spexv1.Instance
 	var end fsm.Place
 	m.page.Reads = nil // those of the last round stand for all
 	for _, a := range answers {
-		list := a.resp.GetList()
+		list := a.Resp.GetList()
 		reached, stopped, err := m.reach(a)
 		if refusesFilter(err) {
 			return false, err
 		}
 		if err != nil {
-			m.fail(a.shard, err)
+			m.fail(a.Shard, err)
 			continue
 		}
 		if stopped && (!more || query.ComparePlaces(reached, end) < 0) {
@@ -102,22 +103,22 @@ func (m *timeMerge) add(answers []partAnswer) (more bool, err error) {
 }
 
 // reach returns the place at which a shard has stopped, if it has.
-func (m *timeMerge) reach(a partAnswer) (at fsm.Place, stopped bool, err error) {
-	list := a.resp.GetList()
+func (m *timeMerge) reach(a route.PartAnswer) (at fsm.Place, stopped bool, err error) {
+	list := a.Resp.GetList()
 	switch {
-	case a.err != nil:
-		return at, false, a.err
+	case a.Err != nil:
+		return at, false, a.Err
 	case list.GetReachedTime() != nil:
 		at, err = api.ParsePlace(list.GetNextPageToken())
 		return at, true, err
 	case list.GetNextPageToken() != "": // the node ignores the order, and has sent its first page by id
-		return at, false, olderNode(a.shard, "list instances by time")
+		return at, false, olderNode(a.Shard, "list instances by time")
 	case len(list.GetInstances()) < m.each:
 		return at, false, nil
 	}
 	// A node that ignores the place sends its latest instances, and does not say whether it has more.
 	if at = m.placeOf(slices.MaxFunc(list.GetInstances(), m.compare)); query.ComparePlaces(at, m.at) <= 0 {
-		return at, false, olderNode(a.shard, "continue a list in the order of time")
+		return at, false, olderNode(a.Shard, "continue a list in the order of time")
 	}
 	return at, true, nil
 }

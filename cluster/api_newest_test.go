@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -24,17 +25,17 @@ func placeOfLetter(id string) fsm.Place {
 }
 
 // answerOf makes the answer of a shard from the letters of its instances and, after a "|", the place at which it stopped.
-func answerOf(shard int, text string) partAnswer {
+func answerOf(shard int, text string) route.PartAnswer {
 	letters, stopped, _ := strings.Cut(text, "|")
 	list := &spexv1.ListInstancesResponse{}
-	a := partAnswer{part: part{shard: uint32(shard)}, resp: &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_List{List: list}}}
+	a := route.PartAnswer{Part: route.Part{Shard: uint32(shard)}, Resp: &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_List{List: list}}}
 	for id := range strings.SplitSeq(letters, "") {
 		list.Instances = append(list.Instances, &spexv1.Instance{Id: id, UpdatedAt: timestamppb.New(placeOfLetter(id).At)})
 	}
 	switch at := placeOfLetter(stopped); stopped {
 	case "":
 	case "down":
-		a.err = errors.New("down")
+		a.Err = errors.New("down")
 	case "by id":
 		list.NextPageToken = "x"
 	default:
@@ -59,7 +60,7 @@ func TestMergeInTheOrderOfTime(t *testing.T) {
 		{"a node that knows no order", "", []string{"a", "zy|by id"}, "a [2]"},
 	} {
 		m := &timeMerge{order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, size: 4, each: 3, at: placeOfLetter(tc.after), page: &spexv1.ListInstancesResponse{}}
-		var answers []partAnswer
+		var answers []route.PartAnswer
 		for i, text := range tc.shards {
 			answers = append(answers, answerOf(i+1, text))
 		}

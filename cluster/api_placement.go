@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
@@ -44,7 +45,7 @@ var planKinds = map[plan.Kind]spexv1.PlanKind{
 // GetPlan returns the changes that the leader of the catalog plans for the placement.
 func (n *Node) GetPlan(ctx context.Context, _ *spexv1.GetPlanRequest) (*spexv1.GetPlanResponse, error) {
 	req := &peerv1.PlacementRequest{Target: &peerv1.Target{Group: store.CatalogGroup}}
-	p, err := onLeader(ctx, n, store.CatalogGroup, reads, req, n.PeerPlacement, n.cfg.Peers.Placement)
+	p, err := onLeader(ctx, n, store.CatalogGroup, route.Reads, req, n.PeerPlacement, n.cfg.Peers.Placement)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/callctx"
 	"github.com/spexio/spex/internal/signal"
@@ -70,7 +71,7 @@ func (c *catalog) send(ctx context.Context, cmd *statev1.Command) (*peerv1.Propo
 		}
 	}
 	var resp *peerv1.ProposeResponse
-	err := c.node.router.toLeader(ctx, store.CatalogGroup, writes, func(ctx context.Context, target string) (err error) {
+	err := c.node.router.ToLeader(ctx, store.CatalogGroup, route.Writes, func(ctx context.Context, target string) (err error) {
 		if target == c.node.cfg.Self.GetId() {
 			resp, err = c.proposeHere(ctx, cmd)
 		} else {
@@ -163,7 +164,7 @@ func (c *catalog) stage(ctx context.Context, chunks []*statev1.StageChunk) error
 // before the call. It fails while the catalog is still empty: that says nothing about the cluster.
 func (c *catalog) refresh(ctx context.Context) error {
 	var index uint64
-	err := c.node.router.toLeader(ctx, store.CatalogGroup, reads, func(ctx context.Context, target string) error {
+	err := c.node.router.ToLeader(ctx, store.CatalogGroup, route.Reads, func(ctx context.Context, target string) error {
 		if target == c.node.cfg.Self.GetId() {
 			i, err := c.group.ReadIndex(ctx)
 			index = i

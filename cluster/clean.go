@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/internal/diskstate"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -170,7 +171,7 @@ func (n *Node) prepareCut(ctx context.Context, g *shard.Group) (through uint64, 
 
 // pad has the leader of a shard write an entry without effect.
 func (n *Node) pad(ctx context.Context, id uint32) error {
-	return n.router.toLeader(ctx, id, writes, func(ctx context.Context, target string) error {
+	return n.router.ToLeader(ctx, id, route.Writes, func(ctx context.Context, target string) error {
 		if target == n.cfg.Self.GetId() {
 			return n.padHere(ctx, id)
 		}
@@ -183,7 +184,7 @@ func (n *Node) pad(ctx context.Context, id uint32) error {
 func (n *Node) padHere(ctx context.Context, id uint32) error {
 	r, err := n.replica(id)
 	if r == nil {
-		return notHere(id, err)
+		return route.NotHere(id, err)
 	}
 	term, leading := r.group.Leading()
 	if !leading {

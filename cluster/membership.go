@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/failpoint"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -26,7 +27,7 @@ func (n *Node) ChangeMembership(ctx context.Context, req *peerv1.ChangeMembershi
 	g, ok := n.host.Get(id)
 	if !ok {
 		_, err := n.replica(id)
-		return nil, notHere(id, err)
+		return nil, route.NotHere(id, err)
 	}
 	c := shard.MemberChange{
 		Kind: changeKinds[req.GetKind()], Node: req.GetNode(), Voters: req.GetExpectedVoters(), Nonvoters: req.GetExpectedNonvoters(),
@@ -80,10 +81,10 @@ func (c *catalog) admit(ctx context.Context, node string) error {
 // onLeader has the leader of a group handle req. If this node is the leader, onLeader calls
 // the function here. Otherwise it calls the function there, which is the method of Peers
 // that sends req to another node. onLeader repeats the call while the group has no leader.
-func onLeader[Req any, Resp any](ctx context.Context, n *Node, group uint32, what effect, req Req,
+func onLeader[Req any, Resp any](ctx context.Context, n *Node, group uint32, what route.Effect, req Req,
 	here func(context.Context, Req) (Resp, error), there func(context.Context, string, Req) (Resp, error),
 ) (resp Resp, err error) {
-	err = n.router.toLeader(ctx, group, what, func(ctx context.Context, target string) (err error) {
+	err = n.router.ToLeader(ctx, group, what, func(ctx context.Context, target string) (err error) {
 		if target == n.cfg.Self.GetId() {
 			resp, err = here(ctx, req)
 		} else {
@@ -110,6 +111,6 @@ func (n *Node) TransferLeadership(ctx context.Context, group uint32, node string
 		}
 		req.Node = found.GetId()
 	}
-	_, err := onLeader(ctx, n, group, leadershipTransfer, req, n.ChangeMembership, n.cfg.Peers.ChangeMembership)
+	_, err := onLeader(ctx, n, group, route.LeadershipTransfer, req, n.ChangeMembership, n.cfg.Peers.ChangeMembership)
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/clock"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/cluster/internal/survey"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
@@ -49,11 +50,11 @@ func (n *Node) newAsker() *survey.Asker {
 	}
 }
 
-func (n *Node) newRouter() *router {
-	return newRouter(routeNode{
+func (n *Node) newRouter() *route.Router {
+	return route.New(route.Node{
 		ID: n.cfg.Self.GetId(), Budget: n.cfg.RouteBudget, Catalog: n.catalog.machine, Refresh: n.catalog.refresh, Hints: n.cfg.Hints, Asker: n.asker,
 		Ask: n.askPeer, Watch: n.cfg.background.watch, Jitter: n.cfg.jitter,
-		Group: func(id uint32) (routeGroup, bool) { return n.host.Get(id) },
+		Group: func(id uint32) (route.Group, bool) { return n.host.Get(id) },
 		Holds: func(id uint32) bool {
 			r, _ := n.replica(id)
 			return r != nil
@@ -61,7 +62,7 @@ func (n *Node) newRouter() *router {
 		Serve: func(ctx context.Context, id uint32, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 			r, err := n.replica(id)
 			if r == nil {
-				return nil, notHere(id, err)
+				return nil, route.NotHere(id, err)
 			}
 			return r.serve(ctx, req)
 		},

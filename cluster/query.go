@@ -56,23 +56,23 @@ func (n *Node) DeleteMatching(ctx context.Context, req *spexv1.DeleteMatchingReq
 	if err := n.catalog.checkWhere(ctx, &n.queries, req.GetWhere()); err != nil {
 		return nil, err
 	}
-	w, err := n.router.beginWalk(ctx, req.GetPageToken())
+	w, err := n.router.BeginWalk(ctx, req.GetPageToken())
 	if err != nil {
 		return nil, err
 	}
 	resp := &spexv1.DeleteMatchingResponse{}
 	paced, cancel := answerContext(ctx)
 	defer cancel()
-	for !w.done() {
-		id, page := w.shard(), proto.CloneOf(req)
-		page.PageToken = w.after()
+	for !w.Done() {
+		id, page := w.Shard(), proto.CloneOf(req)
+		page.PageToken = w.After()
 		call, cancel := callctx.WithShare(ctx, 1, listShare)
-		answer, err := w.ask(call, false, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_DeleteMatching{DeleteMatching: page}})
+		answer, err := w.Ask(call, false, &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_DeleteMatching{DeleteMatching: page}})
 		cancel()
 		switch {
 		case err == nil:
 			addDeletions(resp, answer.GetDeleteMatching())
-			w.advance(answer.GetDeleteMatching().GetNextPageToken())
+			w.Advance(answer.GetDeleteMatching().GetNextPageToken())
 		case refusesFilter(err) && resp.Deleted == 0:
 			return nil, err
 		default: // after the first deletion, the answer must report what was deleted
@@ -82,7 +82,7 @@ func (n *Node) DeleteMatching(ctx context.Context, req *spexv1.DeleteMatchingReq
 			break
 		}
 	}
-	resp.NextPageToken = w.token()
+	resp.NextPageToken = w.Token()
 	if resp.Deleted > 0 { // the expression often has personal data, so the log does not get it
 		n.audit(ctx, "a caller deleted instances by an expression", "namespace", req.GetNamespace(), "deleted", resp.Deleted)
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -20,7 +21,7 @@ func (r *replica) serveSlots(ctx context.Context, req *peerv1.ForwardRequest) (*
 		resp, err := r.serveKind(ctx, req)
 		after := r.machine.Splits()
 		switch {
-		case len(after) != len(before) && effectOf(req) == reads:
+		case len(after) != len(before) && route.EffectOf(req) == route.Reads:
 			continue
 		case err != nil:
 			return nil, err

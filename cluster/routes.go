@@ -7,14 +7,14 @@ import (
 // Routes returns the shard of each slot, and the leaders that this node knows. It returns nil while
 // the node does not have the catalog.
 func (n *Node) Routes() *spexv1.Routes {
-	ranges := n.router.slotRanges()
+	ranges := n.router.SlotRanges()
 	if ranges == nil {
 		return nil
 	}
 	routes := &spexv1.Routes{Ranges: ranges}
 	for id := range uint32(len(ranges)) {
 		address := ""
-		if node, ok := n.catalog.machine.Node(n.router.leaderOf(id + 1)); ok {
+		if node, ok := n.catalog.machine.Node(n.router.LeaderOf(id + 1)); ok {
 			address = node.GetClientAddress()
 		}
 		routes.Leaders = append(routes.Leaders, address)

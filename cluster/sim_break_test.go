@@ -146,7 +146,7 @@ func (w *world) astray(req *peerv1.ForwardRequest) *peerv1.ForwardRequest {
 func (w *world) forwarded(ctx context.Context, n *Node, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 	resp, err := n.Forward(ctx, req)
 	if e := api.ErrorOf(err); w.breaks == forwardsGoOn && e != nil && api.RetryElsewhere(e) {
-		return n.router.onShard(ctx, req.GetTarget().GetGroup(), req)
+		return n.router.OnShard(ctx, req.GetTarget().GetGroup(), req)
 	}
 	return resp, err
 }

@@ -221,7 +221,7 @@ func (c *clients) send(wr *write) {
 	}
 	at := pick(c.w, nodes).proc
 	c.w.counts["requests"]++
-	shard, err := at.node.router.shardOf(wr.key.Namespace, wr.key.ID)
+	shard, err := at.node.router.ShardOf(wr.key.Namespace, wr.key.ID)
 	if err != nil {
 		return
 	}
@@ -382,7 +382,7 @@ func (c *clients) get(key fsm.Key) {
 		return
 	}
 	at := pick(c.w, nodes).proc
-	shard, err := at.node.router.shardOf(key.Namespace, key.ID)
+	shard, err := at.node.router.ShardOf(key.Namespace, key.ID)
 	if err != nil {
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/batch"
 	"github.com/spexio/spex/internal/callctx"
@@ -63,7 +64,7 @@ func (n *Node) TakeSteps(ctx context.Context, steps []*batch.Step, ready batch.R
 // PlaceStep checks a step against the feature level of the cluster, and returns the shard of its
 // instance.
 func (n *Node) PlaceStep(step *spexv1.TransitionRequest) (uint32, error) {
-	id, err := n.router.shardOf(step.GetNamespace(), step.GetId())
+	id, err := n.router.ShardOf(step.GetNamespace(), step.GetId())
 	if err != nil {
 		return 0, err
 	}
@@ -86,19 +87,19 @@ func (n *Node) routeSteps(ctx context.Context, id uint32, steps []*batch.Step, d
 			children, doubt := byNewShard(steps), doubt
 			steps = slices.DeleteFunc(slices.Clone(steps), moved)
 			for child, list := range children {
-				n.router.noteChild(id, child)
+				n.router.NoteChild(id, child)
 				rerouted.Go(func() { n.routeSteps(ctx, child, list, doubt, ready) })
 			}
 		}
 		ready(steps)
 	}
-	err := n.router.toLeader(ctx, id, writes, func(ctx context.Context, target string) (err error) {
+	err := n.router.ToLeader(ctx, id, route.Writes, func(ctx context.Context, target string) (err error) {
 		if forwarded = target != n.cfg.Self.GetId(); forwarded {
 			err = n.forwardSteps(ctx, id, target, steps, done)
 		} else if r, refused := n.replica(id); r != nil {
 			err = r.serveSteps(ctx, steps, done)
 		} else {
-			err = notHere(id, refused)
+			err = route.NotHere(id, refused)
 		}
 		doubt = doubt || err != nil && !api.ErrorDetail(err).GetNotApplied()
 		return err
@@ -127,8 +128,8 @@ func byNewShard(steps []*batch.Step) map[uint32][]*batch.Step {
 // forwardSteps has another node call serveSteps.
 func (n *Node) forwardSteps(ctx context.Context, id uint32, target string, steps []*batch.Step, ready batch.Ready) error {
 	req := &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Steps{Steps: &peerv1.StepBatch{Steps: batch.Requests(steps)}}}
-	address(ctx, id, req)
-	resp, err := n.router.forwardTo(ctx, id, target, req)
+	route.Address(ctx, id, req)
+	resp, err := n.router.ForwardTo(ctx, id, target, req)
 	if err == nil {
 		batch.SetResults(steps, resp.GetSteps().GetResults())
 		ready(steps)
@@ -149,7 +150,7 @@ func (r *replica) serveSteps(ctx context.Context, steps []*batch.Step, ready bat
 	})
 	switch {
 	case err != nil && waves > 1:
-		return maybeApplied(err)
+		return route.MaybeApplied(err)
 	case err != nil:
 		return err
 	case slices.ContainsFunc(steps, awaitsVerdict):

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -58,19 +59,19 @@ func TestATransferIsNotRepeated(t *testing.T) {
 	failed := &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: "leadership was not transferred"}
 	elsewhere := &fsm.Error{Reason: typesv1.Reason_REASON_NOT_LEADER, LeaderID: "b", NotApplied: true}
 	for _, tc := range []struct {
-		what    effect
+		what    route.Effect
 		answers []error
 		want    string // the nodes that the router asks
 		err     error
 	}{
-		{leadershipTransfer, []error{failed}, "a", failed},
-		{leadershipTransfer, []error{elsewhere, nil}, "ab", nil},
-		{leadershipTransfer, []error{elsewhere, failed}, "ab", failed},
-		{writes, []error{failed, nil}, "aa", nil},
+		{route.LeadershipTransfer, []error{failed}, "a", failed},
+		{route.LeadershipTransfer, []error{elsewhere, nil}, "ab", nil},
+		{route.LeadershipTransfer, []error{elsewhere, failed}, "ab", failed},
+		{route.Writes, []error{failed, nil}, "aa", nil},
 	} {
 		n := newNode(NodeConfig{Self: &statev1.Node{Id: "a"}, groups: &openedGroups{group: ledGroup{leader: "a"}}})
 		asked := ""
-		err := n.router.toLeader(t.Context(), 1, tc.what, func(_ context.Context, target string) error {
+		err := n.router.ToLeader(t.Context(), 1, tc.what, func(_ context.Context, target string) error {
 			asked += target
 			return tc.answers[len(asked)-1]
 		})

@@ -1,4 +1,4 @@
-package cluster
+package route
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// routeNode is all that a router needs of its node. The functions are called concurrently.
-type routeNode struct {
+// Node is all that a router needs of its node. The functions are called concurrently.
+type Node struct {
 	ID string
 	// Budget bounds how long a request looks for a leader.
 	Budget time.Duration
@@ -22,8 +22,8 @@ type routeNode struct {
 	Hints   *gossip.LeaderHints
 	Asker   *survey.Asker
 	// Group returns a group that is open on this node.
-	Group func(id uint32) (g routeGroup, open bool)
-	// Holds reports whether this node can serve requests about a shard. Serve does so, or returns the error of notHere.
+	Group func(id uint32) (g Group, open bool)
+	// Holds reports whether this node can serve requests about a shard. Serve does so, or returns the error of NotHere.
 	Holds func(shard uint32) bool
 	Serve func(ctx context.Context, shard uint32, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error)
 	// Ask sends a request to another node.
@@ -34,17 +34,17 @@ type routeNode struct {
 	Jitter func(d time.Duration) time.Duration
 }
 
-// routeGroup is what a router reads of a replica; see shard.Group.
-type routeGroup interface {
+// Group is what a router reads of a replica; see shard.Group.
+type Group interface {
 	Leader() (id string, known bool)
 	Changes() <-chan struct{}
 	Members() (voters, nonvoters []string)
 }
 
-// notHere returns the error of a node without an open replica of a shard. refused is why it could not open one, or nil.
-func notHere(id uint32, refused error) error {
+// NotHere returns the error of a node without an open replica of a shard. refused is why it could not open one, or nil.
+func NotHere(id uint32, refused error) error {
 	if refused != nil {
-		e := routeUnavailable("shard %d cannot be opened on this node: %v", id, refused)
+		e := unavailable("shard %d cannot be opened on this node: %v", id, refused)
 		e.Shard = id
 		return e
 	}
@@ -53,6 +53,6 @@ func notHere(id uint32, refused error) error {
 	return e
 }
 
-func routeUnavailable(format string, args ...any) *fsm.Error {
+func unavailable(format string, args ...any) *fsm.Error {
 	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
 }

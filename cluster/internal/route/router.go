@@ -1,4 +1,4 @@
-package cluster
+package route
 
 import (
 	"cmp"
@@ -28,11 +28,11 @@ const (
 	usualAnswer = 50 * time.Millisecond
 )
 
-// router finds the leaders of groups.
-type router struct {
-	node  *routeNode
+// Router finds the leaders of groups.
+type Router struct {
+	node  *Node
 	reach *reach
-	// ranges has the result of slotRanges, once the node has the catalog.
+	// ranges has the result of SlotRanges, once the node has the catalog.
 	ranges atomic.Pointer[[]*spexv1.SlotRange]
 
 	mu sync.Mutex // guards the fields below
@@ -49,41 +49,43 @@ type learned struct {
 	term   uint64
 }
 
-// newRouter returns the router of a node.
-func newRouter(node routeNode) *router {
-	r := &router{node: &node, learned: map[uint32]learned{}, parents: map[uint32]uint32{}}
+// New returns the router of a node.
+func New(node Node) *Router {
+	r := &Router{node: &node, learned: map[uint32]learned{}, parents: map[uint32]uint32{}}
 	r.reach = &reach{node: r.node, router: r, probes: map[uint32]*probe{}}
 	return r
 }
 
-// shardOf returns the shard that an identifier belongs to.
-func (r *router) shardOf(namespace, id string) (uint32, error) {
+// ShardOf returns the shard that an identifier belongs to.
+func (r *Router) ShardOf(namespace, id string) (uint32, error) {
 	if s := r.node.Catalog.ShardOf(int(ring.SlotOf(namespace, id))); s != 0 {
 		return s, nil
 	}
-	return 0, routeUnavailable("this node does not have the catalog yet: try again, or ask another node")
+	return 0, unavailable("this node does not have the catalog yet: try again, or ask another node")
 }
 
-// effect is what a request may have done if it was sent and not answered.
-type effect int
+// Effect is what a request may have done if it was sent and not answered.
+type Effect int
 
 const (
-	reads effect = iota
-	writes
-	// leadershipTransfer is a request that is not repeated if the transfer may have happened.
+	// Reads is a request that changes nothing.
+	Reads Effect = iota
+	// Writes is a request that may have been applied.
+	Writes
+	// LeadershipTransfer is a request that is not repeated if the transfer may have happened.
 	// Each attempt costs the group a pause, and if one attempt has failed, the next would fail
 	// too.
-	leadershipTransfer
+	LeadershipTransfer
 )
 
-// toLeader calls f with the id of the node that probably leads the group. It calls f again,
+// ToLeader calls f with the id of the node that probably leads the group. It calls f again,
 // for another node, while the answer is that another node leads, that no node leads, or that
 // the node cannot be reached. f must be safe to repeat.
 //
-// toLeader gives up when ctx ends or the route budget has passed, whichever is first, and
+// ToLeader gives up when ctx ends or the route budget has passed, whichever is first, and
 // sooner if this node is cut off from the group. It does not wait for an outstanding answer
 // then, since a node that has vanished never sends one.
-func (r *router) toLeader(ctx context.Context, group uint32, what effect, f func(ctx context.Context, target string) error) error {
+func (r *Router) ToLeader(ctx context.Context, group uint32, what Effect, f func(ctx context.Context, target string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, r.node.Budget)
 	stop := r.reach.watch(ctx, cancel, group)
 	defer stop()
@@ -103,15 +105,15 @@ func (r *router) toLeader(ctx context.Context, group uint32, what effect, f func
 			e := api.ErrorOf(err)
 			if e == nil && !endedByContext(err) || e != nil && !api.RetryElsewhere(e) {
 				if !certain {
-					return maybeApplied(err)
+					return MaybeApplied(err)
 				}
 				return err
 			}
 			if e == nil {
 				e = &fsm.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE, Message: err.Error()}
 			}
-			certain = certain && (e.NotApplied || what == reads)
-			if what == leadershipTransfer && !certain {
+			certain = certain && (e.NotApplied || what == Reads)
+			if what == LeadershipTransfer && !certain {
 				return e
 			}
 			last = err
@@ -141,7 +143,7 @@ func (r *router) toLeader(ctx context.Context, group uint32, what effect, f func
 // awaitLeader waits until a node other than the one asked leads the group, and returns this
 // new leader. It learns of the new leader from the replica on this node, or from a hint whose
 // term is later than the parameter heard. After d, or when ctx ends, awaitLeader returns "".
-func (r *router) awaitLeader(ctx context.Context, group uint32, asked string, heard uint64, d time.Duration) string {
+func (r *Router) awaitLeader(ctx context.Context, group uint32, asked string, heard uint64, d time.Duration) string {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for {
@@ -171,10 +173,10 @@ func (r *router) awaitLeader(ctx context.Context, group uint32, asked string, he
 // target has lost its leadership: the answer of a leader that was cut off may never come,
 // while its successor would answer at once. It does not end a leadership transfer, since
 // the target answers only after it has lost its leadership.
-func (r *router) attempt(ctx context.Context, group uint32, target string, what effect, f func(ctx context.Context, target string) error) error {
+func (r *Router) attempt(ctx context.Context, group uint32, target string, what Effect, f func(ctx context.Context, target string) error) error {
 	g, here := r.node.Group(group)
 	switch {
-	case what == leadershipTransfer || target == r.node.ID:
+	case what == LeadershipTransfer || target == r.node.ID:
 		return f(ctx, target)
 	case !here:
 		return r.attemptElsewhere(ctx, group, target, f)
@@ -205,7 +207,7 @@ func (r *router) attempt(ctx context.Context, group uint32, target string, what 
 
 // attemptElsewhere is attempt for a group that has no replica here: it learns of the
 // target's successor from hints and from the replicas on other nodes.
-func (r *router) attemptElsewhere(ctx context.Context, group uint32, target string, f func(ctx context.Context, target string) error) error {
+func (r *Router) attemptElsewhere(ctx context.Context, group uint32, target string, f func(ctx context.Context, target string) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	leader, heard := "", r.node.Hints.Of(group).Term
 	unwatch := r.node.Watch(usualAnswer, func() {
@@ -218,7 +220,7 @@ func (r *router) attemptElsewhere(ctx context.Context, group uint32, target stri
 	if e := api.ErrorOf(err); leader == "" || err == nil || e != nil && !api.RetryElsewhere(e) || e == nil && !endedByContext(err) {
 		return err
 	}
-	e := routeUnavailable("node %s has not answered, and node %s leads now: %v", target, leader, err)
+	e := unavailable("node %s has not answered, and node %s leads now: %v", target, leader, err)
 	e.NotApplied, e.LeaderID = false, leader
 	return e
 }
@@ -229,7 +231,7 @@ func endedByContext(err error) bool {
 
 // exhausted returns the error for a request that found no leader in time. The parameter
 // certain is true if no attempt can have been applied, and cut is not nil if this node is cut off.
-func (r *router) exhausted(group uint32, cut, last error, certain bool) error {
+func (r *Router) exhausted(group uint32, cut, last error, certain bool) error {
 	what := "the catalog"
 	if group != store.CatalogGroup {
 		what = "the shard of the instance"
@@ -251,23 +253,23 @@ func (r *router) exhausted(group uint32, cut, last error, certain bool) error {
 
 // recordLeader stores the leader that an answer named. heard is the term of the newest hint
 // from before the request.
-func (r *router) recordLeader(group uint32, leader string, heard uint64) {
+func (r *Router) recordLeader(group uint32, leader string, heard uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.learned[group] = learned{leader, heard}
 }
 
 // laterHint returns the leader that a hint of a later term than the given one names, or "".
-func (r *router) laterHint(group uint32, term uint64) string {
+func (r *Router) laterHint(group uint32, term uint64) string {
 	if hint := r.node.Hints.Of(group); hint.Term > term {
 		return hint.Leader
 	}
 	return ""
 }
 
-// leaderOf returns the leader that the replica here knows, else the one that a hint or an answer
+// LeaderOf returns the leader that the replica here knows, else the one that a hint or an answer
 // named, else "".
-func (r *router) leaderOf(group uint32) string {
+func (r *Router) LeaderOf(group uint32) string {
 	if g, ok := r.node.Group(group); ok {
 		if id, known := g.Leader(); known {
 			return id
@@ -279,11 +281,11 @@ func (r *router) leaderOf(group uint32) string {
 	return cmp.Or(r.laterHint(group, said.term), said.leader)
 }
 
-// candidate returns a node to ask: the one that leaderOf returns, else the replicas in turn. From the fifth attempt on, every
+// candidate returns a node to ask: the one that LeaderOf returns, else the replicas in turn. From the fifth attempt on, every
 // second attempt goes to the replicas in turn, in case that leader is wrong.
-func (r *router) candidate(group uint32, attempt int) string {
+func (r *Router) candidate(group uint32, attempt int) string {
 	if attempt < 4 || attempt%2 == 0 {
-		if leader := r.leaderOf(group); leader != "" {
+		if leader := r.LeaderOf(group); leader != "" {
 			return leader
 		}
 	}
@@ -301,12 +303,12 @@ func (r *router) candidate(group uint32, attempt int) string {
 	return replicas[attempt%len(replicas)]
 }
 
-// onShard has the leader of a shard answer a request. The request must be one
+// OnShard has the leader of a shard answer a request. The request must be one
 // that may be applied twice: a read, or a write with a request id.
-func (r *router) onShard(ctx context.Context, id uint32, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, err error) {
-	address(ctx, id, req)
-	err = r.toLeader(ctx, id, effectOf(req), func(ctx context.Context, target string) (err error) {
-		resp, err = r.forwardTo(ctx, id, target, req)
+func (r *Router) OnShard(ctx context.Context, id uint32, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, err error) {
+	Address(ctx, id, req)
+	err = r.ToLeader(ctx, id, EffectOf(req), func(ctx context.Context, target string) (err error) {
+		resp, err = r.ForwardTo(ctx, id, target, req)
 		return err
 	})
 	if err != nil {
@@ -315,29 +317,30 @@ func (r *router) onShard(ctx context.Context, id uint32, req *peerv1.ForwardRequ
 	return resp, nil
 }
 
-// address adds the shard and the caller to a request.
-func address(ctx context.Context, id uint32, req *peerv1.ForwardRequest) {
+// Address adds the shard and the caller to a request.
+func Address(ctx context.Context, id uint32, req *peerv1.ForwardRequest) {
 	req.Target = &peerv1.Target{Group: id}
 	req.Principal, req.Limits, req.Caller = callctx.Principal(ctx), api.LimitsProto(callctx.LimitsFrom(ctx)), callctx.Caller(ctx)
 }
 
-// effectOf returns the effect of a request. An unknown request counts as a write. If it is
+// EffectOf returns the effect of a request. An unknown request counts as a write. If it is
 // in fact a read, the error may state needlessly that the request may have been applied,
 // which does no harm.
-func effectOf(req *peerv1.ForwardRequest) effect {
+func EffectOf(req *peerv1.ForwardRequest) Effect {
 	switch req.GetRequest().(type) {
 	case *peerv1.ForwardRequest_Get, *peerv1.ForwardRequest_History, *peerv1.ForwardRequest_List,
 		*peerv1.ForwardRequest_Deviations, *peerv1.ForwardRequest_Reports, *peerv1.ForwardRequest_Models, *peerv1.ForwardRequest_Trial,
 		*peerv1.ForwardRequest_Count:
-		return reads
+		return Reads
 	}
 	if req.GetDeleteMatching().GetDryRun() {
-		return reads
+		return Reads
 	}
-	return writes
+	return Writes
 }
 
-func (r *router) forwardTo(ctx context.Context, id uint32, target string, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+// ForwardTo sends a request about a shard to one node, once. That node may be this one.
+func (r *Router) ForwardTo(ctx context.Context, id uint32, target string, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 	if target != r.node.ID {
 		failpoint.Hit("cluster/before-forward")
 		resp, err := r.node.Ask(ctx, target, req)
@@ -351,9 +354,9 @@ func (r *router) forwardTo(ctx context.Context, id uint32, target string, req *p
 
 // onReplica has any replica of a shard answer a stale read: the one on this node if there
 // is one that can, else the others in turn. While a split has not reached them, it waits for the leader.
-func (r *router) onReplica(ctx context.Context, id uint32, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+func (r *Router) onReplica(ctx context.Context, id uint32, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 	req.Target, req.Limits = &peerv1.Target{Group: id}, api.LimitsProto(callctx.LimitsFrom(ctx))
-	last, early := notHere(id, nil), false
+	last, early := NotHere(id, nil), false
 	if r.node.Holds(id) {
 		resp, err := r.node.Serve(ctx, id, req)
 		if e := api.ErrorOf(err); e == nil || !api.RetryElsewhere(e) {
@@ -379,7 +382,7 @@ func (r *router) onReplica(ctx context.Context, id uint32, req *peerv1.ForwardRe
 		last, early = err, early || lacksShard(err)
 	}
 	if early || lacksShard(last) {
-		return r.onShard(ctx, id, &peerv1.ForwardRequest{Slots: req.Slots, Request: req.Request})
+		return r.OnShard(ctx, id, &peerv1.ForwardRequest{Slots: req.Slots, Request: req.Request})
 	}
 	return nil, last
 }
@@ -391,7 +394,7 @@ func lacksShard(err error) bool {
 }
 
 // read has any replica of a shard answer a stale read, and the leader any other read.
-func (r *router) read(ctx context.Context, id uint32, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+func (r *Router) read(ctx context.Context, id uint32, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
 	if stale {
 		return r.onReplica(ctx, id, req)
 	}
@@ -401,11 +404,11 @@ func (r *router) read(ctx context.Context, id uint32, stale bool, req *peerv1.Fo
 			return r.node.Serve(ctx, id, req)
 		}
 	}
-	return r.onShard(ctx, id, req)
+	return r.OnShard(ctx, id, req)
 }
 
-// maybeApplied returns err for a request of which an earlier part or attempt may have been applied.
-func maybeApplied(err error) error {
+// MaybeApplied returns err for a request of which an earlier part or attempt may have been applied.
+func MaybeApplied(err error) error {
 	e := api.ErrorOf(err)
 	if e == nil || !e.NotApplied {
 		return err

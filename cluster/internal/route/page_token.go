@@ -1,4 +1,4 @@
-package cluster
+package route
 
 import (
 	"encoding/base64"
@@ -29,7 +29,7 @@ func (p walkPlace) token() string {
 	put := binary.BigEndian.AppendUint16
 	raw := put(put([]byte{formSlots}, uint16(p.shards)), uint16(p.shard))
 	for _, piece := range p.pieces {
-		raw = append(put(put(put(raw, uint16(piece.shard)), uint16(piece.slots.First)), uint16(len(piece.after))), piece.after...)
+		raw = append(put(put(put(raw, uint16(piece.Shard)), uint16(piece.slots.First)), uint16(len(piece.after))), piece.after...)
 	}
 	return base64.RawURLEncoding.EncodeToString(raw)
 }
@@ -43,7 +43,7 @@ func parseWalkToken(token string) (p walkPlace, ok bool) {
 		return p, false
 	case len(raw) >= 4 && raw[0] == formShard:
 		p.shard = binary.BigEndian.Uint32(raw)
-		p.pieces = []walkPiece{{part{shard: p.shard}, string(raw[4:])}}
+		p.pieces = []walkPiece{{Part{Shard: p.shard}, string(raw[4:])}}
 		return p, utf8.Valid(raw[4:])
 	case len(raw) < 5 || raw[0] != formSlots:
 		return p, false
@@ -54,18 +54,19 @@ func parseWalkToken(token string) (p walkPlace, ok bool) {
 		if end > len(raw) || !utf8.Valid(raw[6:end]) {
 			return p, false
 		}
-		p.pieces = append(p.pieces, walkPiece{part{shard: number(0), slots: fsm.Slots{First: number(2)}}, string(raw[6:end])})
+		p.pieces = append(p.pieces, walkPiece{Part{Shard: number(0), slots: fsm.Slots{First: number(2)}}, string(raw[6:end])})
 		raw = raw[end:]
 	}
 	return p, len(raw) == 0 && len(p.pieces) > 0
 }
 
-func timeToken(at fsm.Place) string {
+// TimeToken returns the page token of a place in the order of time.
+func TimeToken(at fsm.Place) string {
 	return base64.RawURLEncoding.EncodeToString(append([]byte{formTime}, api.FormatPlace(at)...))
 }
 
-// parseTimeToken returns the place in a token, and the beginning for an empty one.
-func parseTimeToken(token string) (fsm.Place, error) {
+// ParseTimeToken returns the place in a token, and the beginning for an empty one.
+func ParseTimeToken(token string) (fsm.Place, error) {
 	if token == "" {
 		return fsm.Place{}, nil
 	}

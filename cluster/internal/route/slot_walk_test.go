@@ -1,4 +1,4 @@
-package cluster
+package route
 
 import (
 	"slices"
@@ -24,8 +24,8 @@ func splitOnce(l *fsm.Layout) {
 }
 
 // walkAt returns the walk that a token stands for, or nil.
-func walkAt(l fsm.Layout, token string) *slotWalk {
-	w := &slotWalk{}
+func walkAt(l fsm.Layout, token string) *Walk {
+	w := &Walk{}
 	if place, ok := parseWalkToken(token); !ok || !place.knownIn(l) || !w.resume(l, place) {
 		return nil
 	}
@@ -43,33 +43,33 @@ func TestAWalkMeetsEachInstanceOnce(t *testing.T) {
 		for range rapid.IntRange(0, 2).Draw(t, "splits before") {
 			splitOnce(&layout)
 		}
-		w, found := &slotWalk{}, []string{}
+		w, found := &Walk{}, []string{}
 		w.resume(layout, walkPlace{shards: uint32(len(layout.Slots)), shard: 1})
-		for token := w.token(); token != ""; token = w.token() {
+		for token := w.Token(); token != ""; token = w.Token() {
 			for len(layout.Slots) < 20 && rapid.IntRange(0, 3).Draw(t, "split") == 3 {
 				splitOnce(&layout)
 			}
 			if w = walkAt(layout, token); w == nil {
 				t.Fatalf("the token %q is refused", token)
 			}
-			asked, owned := w.place.pieces[0].slots, layout.Slots[w.shard()-1]
+			asked, owned := w.place.pieces[0].slots, layout.Slots[w.Shard()-1]
 			if owned.First != asked.First || owned.End > asked.End {
-				t.Fatalf("shard %d has the slots %v, and is asked for %v", w.shard(), owned, asked)
+				t.Fatalf("shard %d has the slots %v, and is asked for %v", w.Shard(), owned, asked)
 			}
-			var children []part
+			var children []Part
 			for _, s := range layout.Splits {
-				if s.GetParent() == w.shard() {
-					children = append(children, part{s.GetChild(), fsm.ChildSlots(s)})
+				if s.GetParent() == w.Shard() {
+					children = append(children, Part{s.GetChild(), fsm.ChildSlots(s)})
 				}
 			}
 			w.divide(owned, within(children, asked))
-			next := slices.IndexFunc(all, func(id string) bool { return id > w.after() && owned.Has(ring.SlotOf("default", id)) })
+			next := slices.IndexFunc(all, func(id string) bool { return id > w.After() && owned.Has(ring.SlotOf("default", id)) })
 			if next < 0 {
-				w.advance("")
+				w.Advance("")
 				continue
 			}
 			found = append(found, all[next])
-			w.advance(all[next])
+			w.Advance(all[next])
 		}
 		if slices.Sort(found); !slices.Equal(found, all) {
 			t.Fatalf("found %v", found)
@@ -81,9 +81,9 @@ func TestAWalkMeetsEachInstanceOnce(t *testing.T) {
 func TestTokensOfEarlierReleases(t *testing.T) {
 	const released = "AAAAAm8tNw" // shard 2, after "o-7"
 	layout := formedLayout(2)
-	want := walkPiece{part{2, layout.Slots[1]}, "o-7"}
+	want := walkPiece{Part{2, layout.Slots[1]}, "o-7"}
 	for range 5 {
-		if w := walkAt(layout, released); w == nil || !slices.Equal(w.place.pieces, []walkPiece{want}) || w.token() != released {
+		if w := walkAt(layout, released); w == nil || !slices.Equal(w.place.pieces, []walkPiece{want}) || w.Token() != released {
 			t.Fatalf("with %d shards: %+v", len(layout.Slots), w)
 		}
 		splitOnce(&layout)
@@ -97,7 +97,7 @@ func TestTokensOfEarlierReleases(t *testing.T) {
 func FuzzWalkToken(f *testing.F) {
 	layout := formedLayout(2)
 	splitOnce(&layout)
-	piece := func(shard, first uint32) walkPiece { return walkPiece{part{shard, fsm.Slots{First: first}}, "a"} }
+	piece := func(shard, first uint32) walkPiece { return walkPiece{Part{shard, fsm.Slots{First: first}}, "a"} }
 	for _, p := range []walkPlace{
 		{2, 1, []walkPiece{piece(1, 0), piece(3, 4096)}}, {2, 1, []walkPiece{piece(3, 4096), piece(1, 0)}}, {2, 1, []walkPiece{piece(1, 9000)}},
 		{1, 1, []walkPiece{piece(1, 0)}}, {9, 1, []walkPiece{piece(1, 0)}}, {3, 0, []walkPiece{piece(1, 0)}}, {3, 3, []walkPiece{piece(0, 0)}}, {3, 1, nil},
@@ -105,7 +105,7 @@ func FuzzWalkToken(f *testing.F) {
 		f.Add(p.token())
 		f.Add(p.token()[:len(p.token())-2])
 	}
-	for _, seed := range []string{"", "!", "AAAAAA", shardToken(1, "\xff"), timeToken(fsm.Place{ID: "a"})} {
+	for _, seed := range []string{"", "!", "AAAAAA", shardToken(1, "\xff"), TimeToken(fsm.Place{ID: "a"})} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, token string) {
@@ -115,12 +115,12 @@ func FuzzWalkToken(f *testing.F) {
 		}
 		whole := w.shards[w.place.shard-1]
 		for _, p := range w.place.pieces {
-			if p.slots.First < whole.First || p.slots.First >= p.slots.End || p.slots.End > whole.End || p.shard < 1 || p.shard > 3 {
+			if p.slots.First < whole.First || p.slots.First >= p.slots.End || p.slots.End > whole.End || p.Shard < 1 || p.Shard > 3 {
 				t.Fatalf("%+v within %v", w.place, whole)
 			}
 			whole.First = p.slots.End
 		}
-		if again := walkAt(layout, w.token()); again == nil || !slices.Equal(again.place.pieces, w.place.pieces) {
+		if again := walkAt(layout, w.Token()); again == nil || !slices.Equal(again.place.pieces, w.place.pieces) {
 			t.Errorf("%+v came back as %+v", w.place, again)
 		}
 	})

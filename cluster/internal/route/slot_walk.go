@@ -1,4 +1,4 @@
-package cluster
+package route
 
 import (
 	"context"
@@ -10,11 +10,11 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-// slotWalk takes a paged call through all slots, each in the order of the ids. It keeps to the shards that the cluster
+// Walk takes a paged call through all slots, each in the order of the ids. It keeps to the shards that the cluster
 // had at the first page, so a split moves no slot from before its place to behind it, or back. The shards that came
 // from one of these follow it directly, each from the id at which the split found the walk.
-type slotWalk struct {
-	router *router
+type Walk struct {
+	router *Router
 	// shards has the slots of each shard at the first page.
 	shards []fsm.Slots
 	// unsplit is set if these are the shards with which the cluster was formed.
@@ -34,15 +34,15 @@ type walkPlace struct {
 
 // walkPiece is a range of slots whose instances up to an id are done.
 type walkPiece struct {
-	part
+	Part
 	after string
 }
 
-// beginWalk begins a walk at a page token, which may be empty.
-func (r *router) beginWalk(ctx context.Context, token string) (*slotWalk, error) {
+// BeginWalk begins a walk at a page token, which may be empty.
+func (r *Router) BeginWalk(ctx context.Context, token string) (*Walk, error) {
 	layout := r.node.Catalog.Layout()
 	if len(layout.Slots) == 0 {
-		return nil, routeUnavailable("this node does not have the catalog yet: try again, or ask another node")
+		return nil, unavailable("this node does not have the catalog yet: try again, or ask another node")
 	}
 	place, ok := walkPlace{shards: uint32(len(layout.Slots)), shard: 1}, true
 	if token != "" {
@@ -57,7 +57,7 @@ func (r *router) beginWalk(ctx context.Context, token string) (*slotWalk, error)
 	if !ok || !place.knownIn(layout) {
 		return nil, api.BadPageToken()
 	}
-	w := &slotWalk{router: r}
+	w := &Walk{router: r}
 	if !w.resume(layout, place) {
 		return nil, api.BadPageToken()
 	}
@@ -67,12 +67,12 @@ func (r *router) beginWalk(ctx context.Context, token string) (*slotWalk, error)
 // knownIn reports whether a layout has all the shards that the place names.
 func (p walkPlace) knownIn(layout fsm.Layout) bool {
 	known := uint32(len(layout.Slots))
-	unknown := func(piece walkPiece) bool { return piece.shard > max(known, layout.Splitting.GetChild()) }
+	unknown := func(piece walkPiece) bool { return piece.Shard > max(known, layout.Splitting.GetChild()) }
 	return p.shards <= known && !slices.ContainsFunc(p.pieces, unknown)
 }
 
 // resume puts the walk at a place, and reports whether a walk can have come there.
-func (w *slotWalk) resume(layout fsm.Layout, p walkPlace) bool {
+func (w *Walk) resume(layout fsm.Layout, p walkPlace) bool {
 	formed := uint32(len(layout.Slots) - len(layout.Splits))
 	if p.shards == 0 {
 		p.shards = formed
@@ -97,7 +97,7 @@ func (w *slotWalk) resume(layout fsm.Layout, p walkPlace) bool {
 		if slots.First == 0 {
 			slots.First = whole.First
 		}
-		if slots.First < whole.First || slots.First >= end || p.pieces[i].shard == 0 || p.pieces[i].shard > ring.MaxShards {
+		if slots.First < whole.First || slots.First >= end || p.pieces[i].Shard == 0 || p.pieces[i].Shard > ring.MaxShards {
 			return false
 		}
 		slots.End, end = end, slots.First
@@ -106,29 +106,29 @@ func (w *slotWalk) resume(layout fsm.Layout, p walkPlace) bool {
 }
 
 // enter puts the walk at the beginning of a shard, or at its end if there is no such shard.
-func (w *slotWalk) enter(shard uint32) {
+func (w *Walk) enter(shard uint32) {
 	w.place.shard, w.place.pieces = shard, nil
 	if int(shard) <= len(w.shards) {
-		w.place.pieces = []walkPiece{{part: part{shard: shard, slots: w.shards[shard-1]}}}
+		w.place.pieces = []walkPiece{{Part: Part{Shard: shard, slots: w.shards[shard-1]}}}
 	}
 }
 
-func (w *slotWalk) done() bool { return len(w.place.pieces) == 0 }
+func (w *Walk) Done() bool { return len(w.place.pieces) == 0 }
 
-// shard returns the shard that ask sends to.
-func (w *slotWalk) shard() uint32 { return w.place.pieces[0].shard }
+// Shard returns the shard that ask sends to.
+func (w *Walk) Shard() uint32 { return w.place.pieces[0].Shard }
 
-// after returns the id after which that shard is to go on.
-func (w *slotWalk) after() string { return w.place.pieces[0].after }
+// After returns the id after which that shard is to go on.
+func (w *Walk) After() string { return w.place.pieces[0].after }
 
-// ask sends a request for the next page of a shard. After a response the caller calls advance. After an error the walk
+// Ask sends a request for the next page of a shard. After a response the caller calls advance. After an error the walk
 // has left the shard.
-func (w *slotWalk) ask(ctx context.Context, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
-	asked := w.place.pieces[0].part
+func (w *Walk) Ask(ctx context.Context, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+	asked := w.place.pieces[0].Part
 	resp, covered, rest, err := w.router.onSlots(ctx, asked, stale, req)
 	if err != nil {
 		w.divide(asked.slots, w.router.partsOf(asked.slots)[1:]) // the shards that came from it may answer
-		w.advance("")
+		w.Advance("")
 		return nil, err
 	}
 	w.divide(covered, rest)
@@ -136,30 +136,30 @@ func (w *slotWalk) ask(ctx context.Context, stale bool, req *peerv1.ForwardReque
 }
 
 // divide leaves the first piece only some of its slots. The others are done up to the same id.
-func (w *slotWalk) divide(kept fsm.Slots, rest []part) {
+func (w *Walk) divide(kept fsm.Slots, rest []Part) {
 	w.place.pieces[0].slots = kept
 	for i, p := range rest {
-		w.place.pieces = slices.Insert(w.place.pieces, 1+i, walkPiece{p, w.after()})
+		w.place.pieces = slices.Insert(w.place.pieces, 1+i, walkPiece{p, w.After()})
 	}
 }
 
-// advance notes the id up to which the shard that was asked is done; "" means to its end.
-func (w *slotWalk) advance(after string) {
+// Advance notes the id up to which the shard that was asked is done; "" means to its end.
+func (w *Walk) Advance(after string) {
 	if w.place.pieces[0].after = after; after != "" {
 		return
 	}
-	if w.place.pieces = w.place.pieces[1:]; w.done() {
+	if w.place.pieces = w.place.pieces[1:]; w.Done() {
 		w.enter(w.place.shard + 1)
 	}
 }
 
-// token returns the page token with which the walk goes on, and "" at its end.
-func (w *slotWalk) token() string {
+// Token returns the page token with which the walk goes on, and "" at its end.
+func (w *Walk) Token() string {
 	switch p := w.place; {
-	case w.done():
+	case w.Done():
 		return ""
 	case w.unsplit && p.pieces[0].slots == w.shards[p.shard-1]: // nodes of earlier releases read this form too
-		return shardToken(p.shard, w.after())
+		return shardToken(p.shard, w.After())
 	}
 	return w.place.token()
 }

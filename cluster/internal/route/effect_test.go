@@ -1,4 +1,4 @@
-package cluster
+package route
 
 import (
 	"testing"
@@ -17,11 +17,11 @@ func TestWhatIsARead(t *testing.T) {
 		field, req := members.Get(i), &peerv1.ForwardRequest{}
 		m := req.ProtoReflect()
 		m.Set(field, m.NewField(field))
-		want := writes
+		want := Writes
 		if isRead[field.Name()] {
-			want = reads
+			want = Reads
 		}
-		if got := effectOf(req); got != want {
+		if got := EffectOf(req); got != want {
 			t.Errorf("%s has effect %d, want %d", field.Name(), got, want)
 		}
 	}

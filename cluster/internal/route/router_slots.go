@@ -1,4 +1,4 @@
-package cluster
+package route
 
 import (
 	"cmp"
@@ -17,8 +17,8 @@ import (
 
 // onOwner calls f with the shard of an identifier, and again while f finds that a split has moved the identifier. That ends,
 // since a child has a higher id than its parent.
-func (r *router) onOwner(key fsm.Key, f func(shard uint32) error) error {
-	id, err := r.shardOf(key.Namespace, key.ID)
+func (r *Router) onOwner(key fsm.Key, f func(shard uint32) error) error {
+	id, err := r.ShardOf(key.Namespace, key.ID)
 	if err != nil {
 		return err
 	}
@@ -27,18 +27,18 @@ func (r *router) onOwner(key fsm.Key, f func(shard uint32) error) error {
 		e := api.ErrorOf(err)
 		switch {
 		case e != nil && e.MovedTo != 0:
-			r.noteChild(id, e.MovedTo)
+			r.NoteChild(id, e.MovedTo)
 			id, certain = e.MovedTo, certain && e.NotApplied
 		case certain:
 			return err
 		default:
-			return maybeApplied(err)
+			return MaybeApplied(err)
 		}
 	}
 }
 
-// onInstance has the shard of an identifier respond to a request: any replica to a stale read, and else the leader.
-func (r *router) onInstance(ctx context.Context, key fsm.Key, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, err error) {
+// OnInstance has the shard of an identifier respond to a request: any replica to a stale read, and else the leader.
+func (r *Router) OnInstance(ctx context.Context, key fsm.Key, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, err error) {
 	err = r.onOwner(key, func(id uint32) (err error) {
 		resp, err = r.ask(ctx, id, stale, req)
 		req = &peerv1.ForwardRequest{Refused: req.Refused, Request: req.Request} // an abandoned attempt may still be reading req
@@ -47,22 +47,22 @@ func (r *router) onInstance(ctx context.Context, key fsm.Key, stale bool, req *p
 	return resp, err
 }
 
-func (r *router) ask(ctx context.Context, id uint32, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
-	if effectOf(req) == reads {
+func (r *Router) ask(ctx context.Context, id uint32, stale bool, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
+	if EffectOf(req) == Reads {
 		return r.read(ctx, id, stale, req)
 	}
-	return r.onShard(ctx, id, req)
+	return r.OnShard(ctx, id, req)
 }
 
-// noteChild remembers that a shard has named another as its child.
-func (r *router) noteChild(parent, child uint32) {
+// NoteChild remembers that a shard has named another as its child.
+func (r *Router) NoteChild(parent, child uint32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.parents[child] = parent
 }
 
 // replicasOf returns the nodes that hold a shard. A child that the catalog here does not know yet began on those of its parent.
-func (r *router) replicasOf(id uint32) []string {
+func (r *Router) replicasOf(id uint32) []string {
 	for id != 0 {
 		if p := r.node.Catalog.Placement(id); p != nil {
 			return p.GetReplicas()
@@ -74,45 +74,45 @@ func (r *router) replicasOf(id uint32) []string {
 	return nil
 }
 
-// part is slots, and the shard to ask about them.
-type part struct {
-	shard uint32
+// Part is slots, and the shard to ask about them.
+type Part struct {
+	Shard uint32
 	slots fsm.Slots
 }
 
 // parts returns all slots as the catalog here divides them, by shard id. It returns nil without a catalog.
-func (r *router) parts() (list []part) {
+func (r *Router) parts() (list []Part) {
 	for i, slots := range r.node.Catalog.Layout().Slots {
-		list = append(list, part{uint32(i + 1), slots})
+		list = append(list, Part{uint32(i + 1), slots})
 	}
 	return list
 }
 
 // partsOf returns some slots as the catalog here divides them, in their order.
-func (r *router) partsOf(slots fsm.Slots) []part { return within(r.parts(), slots) }
+func (r *Router) partsOf(slots fsm.Slots) []Part { return within(r.parts(), slots) }
 
 // within cuts parts down to some slots, and sorts them by slot.
-func within(parts []part, slots fsm.Slots) (list []part) {
+func within(parts []Part, slots fsm.Slots) (list []Part) {
 	for _, p := range parts {
 		if p.slots = p.slots.Overlap(slots); p.slots.Len() > 0 {
 			list = append(list, p)
 		}
 	}
-	slices.SortFunc(list, func(a, b part) int { return cmp.Compare(a.slots.First, b.slots.First) })
+	slices.SortFunc(list, func(a, b Part) int { return cmp.Compare(a.slots.First, b.slots.First) })
 	return list
 }
 
 // onSlots has a shard respond to a request about all instances of a part. The response is about exactly the slots covered.
 // rest has the others, which splits have moved, in their order. If that is all of them, the response is empty. After a write,
 // some of the work in rest may be done. The caller must not use req again.
-func (r *router) onSlots(ctx context.Context, p part, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, covered fsm.Slots, rest []part, err error) {
+func (r *Router) onSlots(ctx context.Context, p Part, stale bool, req *peerv1.ForwardRequest) (resp *peerv1.ForwardResponse, covered fsm.Slots, rest []Part, err error) {
 	req.Slots = &peerv1.SlotSpan{First: p.slots.First, End: p.slots.End}
-	if resp, err = r.ask(ctx, p.shard, stale, req); err != nil {
+	if resp, err = r.ask(ctx, p.Shard, stale, req); err != nil {
 		return nil, fsm.Slots{}, nil, err
 	}
 	for _, s := range resp.GetSplits() {
-		r.noteChild(p.shard, s.GetChild())
-		rest = append(rest, part{s.GetChild(), fsm.ChildSlots(s)})
+		r.NoteChild(p.Shard, s.GetChild())
+		rest = append(rest, Part{s.GetChild(), fsm.ChildSlots(s)})
 	}
 	if covered, rest = p.slots, within(rest, p.slots); len(rest) > 0 {
 		covered.End = rest[0].slots.First
@@ -120,20 +120,20 @@ func (r *router) onSlots(ctx context.Context, p part, stale bool, req *peerv1.Fo
 	return resp, covered, rest, nil
 }
 
-// partAnswer is the response about a part, or why there is none.
-type partAnswer struct {
-	part
-	resp *peerv1.ForwardResponse
-	err  error
+// PartAnswer is the response about a part, or why there is none.
+type PartAnswer struct {
+	Part
+	Resp *peerv1.ForwardResponse
+	Err  error
 }
 
-// onAll asks all shards concurrently, also those that the catalog here does not know yet. Each slot is in exactly one of the
-// answers, which are sorted by shard. request returns a new message each time. onAll returns nil without a catalog.
-func (r *router) onAll(ctx context.Context, stale bool, request func() *peerv1.ForwardRequest) (answers []partAnswer) {
+// OnAll asks all shards concurrently, also those that the catalog here does not know yet. Each slot is in exactly one of the
+// answers, which are sorted by shard. request returns a new message each time. OnAll returns nil without a catalog.
+func (r *Router) OnAll(ctx context.Context, stale bool, request func() *peerv1.ForwardRequest) (answers []PartAnswer) {
 	var mu sync.Mutex
 	var work sync.WaitGroup
-	var ask func(parts []part)
-	ask = func(parts []part) {
+	var ask func(parts []Part)
+	ask = func(parts []Part) {
 		for _, p := range parts {
 			work.Go(func() {
 				resp, covered, rest, err := r.onSlots(ctx, p, stale, request())
@@ -142,19 +142,19 @@ func (r *router) onAll(ctx context.Context, stale bool, request func() *peerv1.F
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				answers = append(answers, partAnswer{p, resp, err})
+				answers = append(answers, PartAnswer{p, resp, err})
 			})
 		}
 	}
 	ask(r.parts())
 	work.Wait()
-	slices.SortFunc(answers, func(a, b partAnswer) int { return cmp.Compare(a.shard, b.shard) })
+	slices.SortFunc(answers, func(a, b PartAnswer) int { return cmp.Compare(a.Shard, b.Shard) })
 	return answers
 }
 
-// slotRanges returns the slots of each shard in the order of the slots, or nil while the node does not have the catalog.
+// SlotRanges returns the slots of each shard in the order of the slots, or nil while the node does not have the catalog.
 // They change only with the number of shards.
-func (r *router) slotRanges() []*spexv1.SlotRange {
+func (r *Router) SlotRanges() []*spexv1.SlotRange {
 	if known := r.ranges.Load(); known != nil && len(*known) == int(r.node.Catalog.Cluster().Shards) {
 		return *known
 	}

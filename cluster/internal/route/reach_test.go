@@ -1,4 +1,4 @@
-package cluster
+package route
 
 import (
 	"context"
@@ -32,17 +32,17 @@ func (g *knownGroup) Changes() <-chan struct{}      { return nil }
 
 // routerOfA returns the router of the node "a". here is its replica of shard 1, or nil. The catalog places that shard
 // on the given nodes, and is empty without them.
-func routerOfA(t *testing.T, peers *reachPeers, here *knownGroup, placed ...string) *router {
+func routerOfA(t *testing.T, peers *reachPeers, here *knownGroup, placed ...string) *Router {
 	t.Helper()
 	catalog := fsm.NewCatalog()
 	if len(placed) > 0 {
 		catalogtest.Form(t, catalog, placed...)
 	}
-	return newRouter(routeNode{
+	return New(Node{
 		ID: "a", Budget: 5 * time.Second, Catalog: catalog, Hints: gossip.NewLeaderHints(),
 		Asker: &survey.Asker{ID: "a", Catalog: catalog, Remote: peers.Status,
 			Local: func(context.Context, *peerv1.StatusRequest) *peerv1.StatusResponse { return &peerv1.StatusResponse{} }},
-		Group:  func(id uint32) (routeGroup, bool) { return here, id == 1 && here != nil },
+		Group:  func(id uint32) (Group, bool) { return here, id == 1 && here != nil },
 		Jitter: func(d time.Duration) time.Duration { return d },
 		Watch: func(d time.Duration, f func()) func() {
 			done := make(chan struct{})
@@ -284,7 +284,7 @@ func TestAHintEndsAWait(t *testing.T) {
 				start := time.Now()
 				time.AfterFunc(100*time.Millisecond, func() { hints.Add(tc.hint) })
 				last := ""
-				err := r.toLeader(t.Context(), 1, writes, func(ctx context.Context, target string) error {
+				err := r.ToLeader(t.Context(), 1, Writes, func(ctx context.Context, target string) error {
 					last = target
 					switch {
 					case target == "d" && time.Since(start) >= 100*time.Millisecond:
@@ -292,7 +292,7 @@ func TestAHintEndsAWait(t *testing.T) {
 					case target == "b" && tc.hangs:
 						return signal.Sleep(ctx, 4*time.Second)
 					}
-					return routeUnavailable("nobody leads")
+					return unavailable("nobody leads")
 				})
 				if took := time.Since(start); err != nil || took != tc.took || last != tc.last {
 					t.Errorf("%v after %v from %s, want the answer of %s after %v", err, took, last, tc.last, tc.took)

@@ -1,4 +1,4 @@
-package cluster
+package route
 
 import (
 	"context"
@@ -31,8 +31,8 @@ const (
 // leader can answer fail before the whole route budget has passed. reach probes only for
 // requests that wait for an answer, and only while this node knows no leader of the group.
 type reach struct {
-	node   *routeNode
-	router *router
+	node   *Node
+	router *Router
 
 	mu     sync.Mutex // guards probes
 	probes map[uint32]*probe
