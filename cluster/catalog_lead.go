@@ -10,31 +10,70 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// leaderWork is a task of the catalog's leader, which whileLeading does in rounds.
+type leaderWork struct {
+	// every is the interval of the rounds.
+	every time.Duration
+	// onChange adds a round at the start, and one after each change of the catalog.
+	onChange bool
+	// everyNode begins each round, whether the node leads or not. It may be nil.
+	everyNode func(context.Context)
+	// lead is the round of the leader of a term. If it reports more, the next round follows at once.
+	lead func(ctx context.Context, term uint64) (more bool)
+}
+
+// whileLeading does the rounds of a task until ctx ends. The node may lose the leadership during a round.
+func (c *catalog) whileLeading(ctx context.Context, work leaderWork) {
+	ticker := time.NewTicker(work.every)
+	defer ticker.Stop()
+	var changed <-chan struct{}
+	for atOnce := work.onChange; ; {
+		if !atOnce {
+			select {
+			case <-changed:
+			case <-ticker.C:
+			case <-ctx.Done():
+			}
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		if work.onChange {
+			changed = c.changes.Changed()
+		}
+		if work.everyNode != nil {
+			work.everyNode(ctx)
+		}
+		term, leading := c.group.Leading()
+		atOnce = leading && work.lead(ctx, term)
+	}
+}
+
 // leadLoop does the work of the catalog's leader: it aborts seals whose deadline has
 // passed, and withdraws acceptances that have expired. Every node also takes one snapshot
 // of the catalog after the cluster was formed. With this snapshot, a node that restarts
 // while the catalog has no quorum still knows which shard an instance belongs to.
 func (c *catalog) leadLoop(ctx context.Context) {
-	// The caller of a seal waits only a little longer than the seal's deadline, so the
-	// leader must notice the deadline soon.
-	ticker := time.NewTicker(200 * time.Millisecond)
-	defer ticker.Stop()
-	pinned := false
-	for tick := 0; ; tick++ {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-		if !pinned && tick%5 == 0 && c.machine.Cluster().ID != "" {
-			if err := c.group.Snapshot(ctx); err != nil {
-				c.node.log.Debug("could not take the first snapshot of the catalog yet; the node tries again", "error", err)
-			} else {
-				pinned = true
+	pinned, tick := false, 0
+	c.whileLeading(ctx, leaderWork{
+		// The caller of a seal waits only a little longer than the seal's deadline, so the
+		// leader must notice the deadline soon.
+		every: 200 * time.Millisecond,
+		everyNode: func(ctx context.Context) {
+			if !pinned && tick%5 == 0 && c.machine.Cluster().ID != "" {
+				if err := c.group.Snapshot(ctx); err != nil {
+					c.node.log.Debug("could not take the first snapshot of the catalog yet; the node tries again", "error", err)
+				} else {
+					pinned = true
+				}
 			}
-		}
-		c.endOverdue(ctx)
-	}
+			tick++
+		},
+		lead: func(ctx context.Context, _ uint64) bool {
+			c.endOverdue(ctx)
+			return false
+		},
+	})
 }
 
 // endOverdue aborts overdue seals and withdraws expired acceptances, if this node

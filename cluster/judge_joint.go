@@ -20,30 +20,16 @@ const jointBatch = 32
 // deviations.
 func (c *catalog) jointLoop(ctx context.Context) {
 	// No change wakes the loop after a failure, so it also tries again at intervals.
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for ctx.Err() == nil {
-		changed := c.changes.Changed()
-		more := false
-		if _, leading := c.group.Leading(); leading {
-			for _, m := range c.machine.Models() {
-				again, err := c.judgeTogether(ctx, m)
-				if err != nil && ctx.Err() == nil {
-					c.node.log.Warn("could not judge deviations together; the node will try again", "spec", m.Key.Name, "error", err)
-				}
-				more = more || again && err == nil
+	c.whileLeading(ctx, leaderWork{every: time.Second, onChange: true, lead: func(ctx context.Context, _ uint64) (more bool) {
+		for _, m := range c.machine.Models() {
+			again, err := c.judgeTogether(ctx, m)
+			if err != nil && ctx.Err() == nil {
+				c.node.log.Warn("could not judge deviations together; the node will try again", "spec", m.Key.Name, "error", err)
 			}
+			more = more || again && err == nil
 		}
-		if more {
-			continue
-		}
-		select {
-		case <-changed:
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-	}
+		return more
+	}})
 }
 
 // judgeTogether judges the next deviations from one model, and reports whether there may

@@ -19,21 +19,12 @@ const (
 // retireLoop begins to retire the oldest versions of a specification that has more versions
 // than the cluster is set to keep. It does so while this node leads the catalog.
 func (c *catalog) retireLoop(ctx context.Context) {
-	ticker := time.NewTicker(retireEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-		if _, leading := c.group.Leading(); !leading {
-			continue
-		}
+	c.whileLeading(ctx, leaderWork{every: retireEvery, lead: func(ctx context.Context, _ uint64) bool {
 		if err := c.retireOldVersions(ctx); err != nil && ctx.Err() == nil {
 			c.node.log.Warn("could not retire old versions of specifications; the node will try again", "error", err)
 		}
-	}
+		return false
+	}})
 }
 
 func (c *catalog) retireOldVersions(ctx context.Context) error {

@@ -14,32 +14,28 @@ import (
 // knows that level. Only the leader of the catalog does so, unless it holds upgrades. On every node, raiseLoop also
 // sets the level at which the node's groups write their entries.
 func (c *catalog) raiseLoop(ctx context.Context) {
-	// No change wakes the loop after a failure, so it also tries again at intervals.
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
-		changed := c.changes.Changed()
-		cluster := c.machine.Cluster()
-		for _, g := range c.node.host.Groups() {
-			g.SetFeatureLevel(c.writeLevel())
-		}
-		if _, leading := c.group.Leading(); leading && !c.node.cfg.HoldUpgrades && c.mayRaise(cluster) {
-			call, cancel := context.WithTimeout(ctx, c.node.cfg.RouteBudget)
-			_, err := c.raise(call, "spex/upgrade")
-			cancel()
-			if err != nil && ctx.Err() == nil {
-				c.node.log.Info("could not raise the feature level of the cluster yet; the node tries again", "to", fsm.FeatureLevel, "error", err)
-			} else if err == nil {
-				c.node.log.Info("the feature level of the cluster was raised: nodes of earlier releases can no longer take part", "from", cluster.FeatureLevel, "to", fsm.FeatureLevel)
+	c.whileLeading(ctx, leaderWork{
+		// No change wakes the loop after a failure, so it also tries again at intervals.
+		every: time.Second, onChange: true,
+		everyNode: func(context.Context) {
+			for _, g := range c.node.host.Groups() {
+				g.SetFeatureLevel(c.writeLevel())
 			}
-		}
-		select {
-		case <-changed:
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-	}
+		},
+		lead: func(ctx context.Context, _ uint64) bool {
+			if cluster := c.machine.Cluster(); !c.node.cfg.HoldUpgrades && c.mayRaise(cluster) {
+				call, cancel := context.WithTimeout(ctx, c.node.cfg.RouteBudget)
+				_, err := c.raise(call, "spex/upgrade")
+				cancel()
+				if err != nil && ctx.Err() == nil {
+					c.node.log.Info("could not raise the feature level of the cluster yet; the node tries again", "to", fsm.FeatureLevel, "error", err)
+				} else if err == nil {
+					c.node.log.Info("the feature level of the cluster was raised: nodes of earlier releases can no longer take part", "from", cluster.FeatureLevel, "to", fsm.FeatureLevel)
+				}
+			}
+			return false
+		},
+	})
 }
 
 // mayRaise reports whether every node of the cluster knows the level of this build.
