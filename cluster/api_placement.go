@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
@@ -56,7 +57,7 @@ func (n *Node) GetPlan(ctx context.Context, _ *spexv1.GetPlanRequest) (*spexv1.G
 	for _, w := range p.GetWaiting() {
 		resp.Waiting = append(resp.Waiting, &spexv1.PlanWait{Shard: w.GetGroup(), Node: w.GetNode(), NodeName: n.nameOf(w.GetNode()), Why: w.GetWhy()})
 	}
-	resp.ShardAdvice = n.adviseShards(n.stateByGossip())
+	resp.ShardAdvice = placer.AdviseShards(n.catalog.machine, n.stateByGossip())
 	return resp, nil
 }
 

@@ -38,11 +38,10 @@ func (n *Node) SetShards(ctx context.Context, req *spexv1.SetShardsRequest) (*sp
 	layout := n.catalog.machine.Layout()
 	more := req.GetShards() > layout.Wanted // to ask for the same again, or for fewer, is never refused
 	layout.Wanted = req.GetShards()
-	state, _, seen := n.placer.gatherState(ctx)
-	if err := checkSplitsFit(layout, state, seen); err != nil && more {
-		return nil, err
+	wait, unfit := n.placer.Foresee(ctx, layout)
+	if unfit != nil && more {
+		return nil, unfit
 	}
-	_, wait := nextSplit(layout, state, seen)
 	resp := &spexv1.SetShardsResponse{}
 	if !req.GetDryRun() {
 		res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_SetShards{SetShards: &statev1.SetShards{Shards: req.GetShards()}}})
@@ -52,7 +51,7 @@ func (n *Node) SetShards(ctx context.Context, req *spexv1.SetShardsRequest) (*sp
 		layout, resp.Changed = n.catalog.machine.Layout(), res.Changed
 	}
 	resp.Layout = layoutMessage(layout)
-	resp.Layout.Waiting = wait.Why
+	resp.Layout.Waiting = wait
 	return resp, nil
 }
 

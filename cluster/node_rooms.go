@@ -1,14 +1,17 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/clock"
+	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/cluster/internal/survey"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	"github.com/spexio/spex/shard"
 )
 
 // This file gives each room what it needs of its node.
@@ -65,6 +68,24 @@ func (n *Node) newRouter() *route.Router {
 				return nil, route.NotHere(id, err)
 			}
 			return r.serve(ctx, req)
+		},
+	})
+}
+
+func (n *Node) newPlacer() *placer.Placer {
+	timing := n.cfg.Placement.withDefaults()
+	return placer.New(placer.Node{
+		Self: n.cfg.Self, Log: n.log, Budget: n.cfg.RouteBudget, Asker: n.asker,
+		Stabilise: timing.Stabilise, Concurrent: timing.Concurrent, Commit: cmp.Or(n.cfg.Timing.Commit, shard.LAN().Commit),
+		Catalog: n.catalog.machine, Propose: n.catalog.proposeHere, Await: n.catalog.await,
+		Leading: func() (uint64, bool) { return n.catalog.group.Leading() },
+		ChangeMembership: func(ctx context.Context, to string, req *peerv1.ChangeMembershipRequest) (err error) {
+			if to == n.cfg.Self.GetId() {
+				_, err = n.ChangeMembership(ctx, req)
+			} else {
+				_, err = n.cfg.Peers.ChangeMembership(ctx, to, req)
+			}
+			return err
 		},
 	})
 }

@@ -40,7 +40,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 			resp.Alarms = append(resp.Alarms, alarm)
 		}
 		if leading {
-			resp.SplitWait = n.placer.lastRound().splitWait.Why
+			resp.SplitWait = n.placer.SplitWait()
 		}
 		if leading && n.catalog.machine.CheckLoaded() != nil {
 			resp.Alarms = append(resp.Alarms, "the cluster refuses programs, since a restore has not finished: run `spex restore BACKUP` again, or `spex restore --cancel`")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -165,18 +164,18 @@ func (w *world) losing(ctx context.Context, n *Node, id uint32) {
 }
 
 // placing runs a round of placement.
-func (w *world) placing(ctx context.Context, p *worldProc, term uint64, changes *sync.WaitGroup) {
-	p.node.placer.round(ctx, term, changes)
-	changes.Wait()
+func (w *world) placing(ctx context.Context, p *worldProc, term uint64) {
+	p.node.placer.Round(ctx, term)
+	p.node.placer.Wait()
 	if w.breaks != dropsAnyVoter || p.dead {
 		return
 	}
 	p.looked = w.disturbed
-	state, _, _ := p.node.placer.gatherState(ctx)
+	state := p.node.placer.State(ctx)
 	_, waiting := plan.Next(state)
 	for _, wait := range waiting {
 		if strings.Contains(wait.Why, " for now (") {
-			_ = p.node.placer.makeChange(ctx, plan.Change{Kind: plan.Remove, Group: wait.Group, Node: wait.Node}, groupOf(state, wait.Group))
+			_ = p.node.placer.MakeChange(ctx, plan.Change{Kind: plan.Remove, Group: wait.Group, Node: wait.Node}, state)
 		}
 	}
 }

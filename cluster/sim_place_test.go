@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"reflect"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -110,28 +109,6 @@ func TestPlacementShrinksWhileTheLeaderIsAsked(t *testing.T) {
 		}
 		if left := n.catalog.machine.Placement(1).GetReplicas(); len(left) != 1 {
 			t.Errorf("the catalog has %v", left)
-		}
-	})
-}
-
-// TestAskingForThePlanDisturbsNothing: a request for the plan leaves the memory of the
-// placement loop unchanged.
-func TestAskingForThePlanDisturbsNothing(t *testing.T) {
-	inWorld(t, 3, func(t *testing.T, w *world) {
-		n := w.log(0).leader.proc.node
-		before := n.placer.memory
-		if len(before.caught) != 6 || len(before.marks) != 2 {
-			t.Fatalf("the loop remembers %+v", before)
-		}
-		for range 40 {
-			time.Sleep(250 * time.Millisecond)
-			w.clients.act()
-			if _, err := n.PeerPlacement(t.Context(), &peerv1.PlacementRequest{}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if !reflect.DeepEqual(n.placer.memory, before) {
-			t.Errorf("asking changed what the loop remembers from %+v to %+v", before, n.placer.memory)
 		}
 	})
 }

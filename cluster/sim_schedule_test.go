@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/spexio/spex/fsm"
@@ -157,14 +156,8 @@ func (w *world) catalogRound(p *worldProc, what int) {
 		})
 	case 2:
 		w.once(p, 0, "place", func(ctx context.Context) {
-			if placing := p.node.placer; p.placed != term {
-				placing.remember(memory{})
-				p.placed = term
-			}
 			p.looked = w.disturbed
-			var changes sync.WaitGroup
-			w.placing(ctx, p, term, &changes)
-			changes.Wait()
+			w.placing(ctx, p, term)
 		})
 	}
 }

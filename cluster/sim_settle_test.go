@@ -204,7 +204,7 @@ func (w *world) unplaced() string {
 	l := w.log(0)
 	ctx, cancel := context.WithTimeout(context.Background(), roundTime)
 	defer cancel()
-	state, _, _ := l.leader.proc.node.placer.gatherState(ctx)
+	state := l.leader.proc.node.placer.State(ctx)
 	changes, waiting := plan.Next(state)
 	waiting = slices.DeleteFunc(waiting, func(w plan.Waiting) bool {
 		// Two nodes were decommissioned, or drained, at the same time.

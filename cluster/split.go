@@ -17,7 +17,7 @@ import (
 )
 
 // The leaders of three groups take a split forward, each from the state that it finds. The catalog's leader notes the split
-// (placer.splitNext). The parent's leader logs it (followSplits), and each replica divides (split_replica.go). The child's leader has
+// (package placer). The parent's leader logs it (followSplits), and each replica divides (split_replica.go). The child's leader has
 // the catalog publish the child (finishSplit).
 
 var errUnsettled = errors.New("its members are being changed")

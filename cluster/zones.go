@@ -3,6 +3,7 @@ package cluster
 import (
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/cluster/internal/placer"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -31,8 +32,8 @@ func (n *Node) assess(status *spexv1.GetStatusResponse) {
 	state := plan.State{Settings: plan.Settings{Replicas: int(status.GetReplicasAsked()), Paused: status.GetPlacementPaused()}}
 	for _, node := range status.GetNodes() {
 		state.Nodes = append(state.Nodes, plan.Node{
-			ID: node.GetId(), Name: node.GetName(), Zone: node.GetZone(), State: planState(n.catalog.machine.NodeState(node.GetId())),
-			Alive: node.GetReachable(), Short: shortOfSpace(node.GetSpace()),
+			ID: node.GetId(), Name: node.GetName(), Zone: node.GetZone(), State: placer.NodeState(n.catalog.machine.NodeState(node.GetId())),
+			Alive: node.GetReachable(), Short: placer.ShortOfSpace(node.GetSpace()),
 		})
 	}
 	for _, shard := range append([]*spexv1.ShardStatus{status.GetCatalog()}, status.GetShards()...) {
@@ -45,5 +46,5 @@ func (n *Node) assess(status *spexv1.GetStatusResponse) {
 	for _, r := range plan.ZoneRisks(state) {
 		status.ZoneRisks = append(status.ZoneRisks, &spexv1.ZoneRisk{Zone: r.Zone, Shards: r.Groups, Avoidable: r.Avoidable, Why: r.Why})
 	}
-	status.ShardAdvice = n.adviseShards(state)
+	status.ShardAdvice = placer.AdviseShards(n.catalog.machine, state)
 }

@@ -1,82 +1,24 @@
-package cluster
+package placer
 
 import (
 	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
-	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
 )
 
-// Defaults and bounds of the settings of placement.
-const (
-	// DefaultPlaceEvery is how often the leader of the catalog looks for replicas to move.
-	DefaultPlaceEvery = time.Second
-	// DefaultStabilise is how long a new replica must keep up before it gets a vote.
-	DefaultStabilise = 10 * time.Second
-	// DefaultPlaceConcurrent is how many groups may change at the same time.
-	DefaultPlaceConcurrent = 4
-	// DefaultDeadAfter, MinDeadAfter and MaxDeadAfter are described in package fsm.
-	DefaultDeadAfter = fsm.DefaultDeadAfter
-	MinDeadAfter     = fsm.MinDeadAfter
-	MaxDeadAfter     = fsm.MaxDeadAfter
-	// aliveFor is how long a node that does not answer still counts as alive: one lost
-	// request must not change where replicas should be.
-	aliveFor = 5 * time.Second
-)
-
-// PlacementTiming is how fast placement works. The zero value of a field means its default.
-type PlacementTiming struct {
-	// Every is the interval between two rounds of placement.
-	Every time.Duration
-	// Stabilise is how long a new replica must keep up with its leader, without a
-	// break, before it gets a vote.
-	Stabilise time.Duration
-	// Concurrent bounds how many groups may change at the same time.
-	Concurrent int
-}
-
-func (t PlacementTiming) withDefaults() PlacementTiming {
-	if t.Every == 0 {
-		t.Every = DefaultPlaceEvery
-	}
-	if t.Stabilise == 0 {
-		t.Stabilise = DefaultStabilise
-	}
-	if t.Concurrent == 0 {
-		t.Concurrent = DefaultPlaceConcurrent
-	}
-	return t
-}
-
-// placer moves replicas to where they should be while this node leads the catalog: it gathers
-// the state of the cluster, asks the planner which changes to make, and carries them out.
-type placer struct {
-	node   *Node
-	timing PlacementTiming
-	now    func() time.Time
-	// settleTime is the time within which every replica that keeps up learns of a commit: an
-	// idle leader sends its commit index after one to two intervals of Timing.Commit.
-	settleTime time.Duration
-
-	mu sync.Mutex // guards the fields below
-	// memory is from the last round of the loop. Its maps are never modified: each round
-	// builds new ones.
-	memory memory
-	// running holds the changes under way, by group.
-	running map[uint32]plan.Change
-}
+// aliveFor is how long a node that does not answer still counts as alive: one lost
+// request must not change where replicas should be.
+const aliveFor = 5 * time.Second
 
 // memory is what the placer keeps from one round to the next. A new leader of the catalog
 // begins with an empty memory: that may delay its changes, but never makes them too early.
@@ -129,24 +71,16 @@ type leaderMark struct {
 	at      time.Time
 }
 
-func newPlacer(n *Node, timing PlacementTiming, now func() time.Time) *placer {
-	commit := n.cfg.Timing.Commit
-	if commit == 0 {
-		commit = shard.LAN().Commit
-	}
-	return &placer{node: n, timing: timing.withDefaults(), now: now, settleTime: 2 * commit, running: map[uint32]plan.Change{}}
-}
-
 // remember stores the memory for the next round. An empty memory drops what this node saw
 // in an earlier term as leader.
-func (p *placer) remember(m memory) {
+func (p *Placer) remember(m memory) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.memory = m
 }
 
 // lastRound returns the memory of the last round.
-func (p *placer) lastRound() memory {
+func (p *Placer) lastRound() memory {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.memory
@@ -155,28 +89,28 @@ func (p *placer) lastRound() memory {
 // gatherState asks all nodes about their groups and combines the answers for the planner.
 // It also returns the changes under way, and the memory for the next round. Only the loop
 // may store that memory: another caller would disturb what the loop measures.
-func (p *placer) gatherState(ctx context.Context) (plan.State, []plan.Change, memory) {
-	nodes := p.node.catalog.machine.Nodes()
+func (p *Placer) gatherState(ctx context.Context) (plan.State, []plan.Change, memory) {
+	nodes := p.node.Catalog.Nodes()
 	p.mu.Lock()
 	begun := maps.Clone(p.running) // cloned before the nodes are asked: a group whose change ends meanwhile still counts as busy
-	v := &clusterView{asked: p.now(), settleTime: p.settleTime, before: p.memory, after: newMemory()}
+	v := &clusterView{asked: time.Now(), settleTime: 2 * p.node.Commit, before: p.memory, after: newMemory()}
 	p.mu.Unlock()
-	answers := p.node.asker.All(ctx, nodes, false)
-	placements := p.node.catalog.machine.Placements()
+	answers := p.node.Asker.All(ctx, nodes, false)
+	placements := p.node.Catalog.Placements()
 	p.mu.Lock()
 	maps.Copy(begun, p.running)
 	p.mu.Unlock()
 
-	v.now, v.facts = p.now(), survey.ByReplica(nodes, answers)
+	v.now, v.facts = time.Now(), survey.ByReplica(nodes, answers)
 	v.after.facts = v.facts
-	catalog := p.node.catalog.machine
+	catalog := p.node.Catalog
 	placing := catalog.Placing()
 	state := plan.State{Settings: plan.Settings{
-		Replicas: placing.Replicas, DeadAfter: placing.DeadAfter, Stabilise: p.timing.Stabilise, MaxConcurrent: p.timing.Concurrent, Paused: placing.Paused,
+		Replicas: placing.Replicas, DeadAfter: placing.DeadAfter, Stabilise: p.node.Stabilise, MaxConcurrent: p.node.Concurrent, Paused: placing.Paused,
 	}}
 	for i, node := range nodes {
 		v.ids = append(v.ids, node.GetId())
-		state.Nodes = append(state.Nodes, v.node(node, planState(catalog.NodeState(node.GetId())), answers[i]))
+		state.Nodes = append(state.Nodes, v.node(node, NodeState(catalog.NodeState(node.GetId())), answers[i]))
 	}
 	splitting := catalog.Splitting()
 	add := func(id uint32, placed []string) {
@@ -217,7 +151,9 @@ func forgotten(groups []plan.Group, state func(id string) statev1.NodeState) (no
 // clusterView is the cluster as its nodes described it in one round.
 type clusterView struct {
 	// asked is the time before the nodes were asked, and now the time after their answers.
-	asked, now    time.Time
+	asked, now time.Time
+	// settleTime is the time within which every replica that keeps up learns of a commit: an
+	// idle leader sends its commit index after one to two intervals of Timing.Commit.
 	settleTime    time.Duration
 	before, after memory
 	ids           []string
@@ -248,7 +184,7 @@ func (v *clusterView) node(node *statev1.Node, state plan.NodeState, answer *pee
 		v.after.full[id] = full
 	}
 	if answered {
-		short, known = shortOfSpace(answer.GetSpace()), true
+		short, known = ShortOfSpace(answer.GetSpace()), true
 	}
 	if known {
 		v.after.short[id] = short
@@ -265,7 +201,8 @@ func (v *clusterView) node(node *statev1.Node, state plan.NodeState, answer *pee
 	return out
 }
 
-func shortOfSpace(s *typesv1.Space) bool { return s.GetLevel() > typesv1.SpaceLevel_SPACE_LEVEL_OK }
+// ShortOfSpace reports whether a node with this disk space gets nothing new.
+func ShortOfSpace(s *typesv1.Space) bool { return s.GetLevel() > typesv1.SpaceLevel_SPACE_LEVEL_OK }
 
 // group describes a group to the planner, based on the answer of the group's leader.
 func (v *clusterView) group(g plan.Group) plan.Group {
@@ -339,9 +276,9 @@ func labelIn(state plan.State, id string) string {
 	return survey.Label(names, id)
 }
 
-// planState translates a node's state in the catalog for the planner. A node that an
+// NodeState translates a node's state in the catalog for the planner. A node that an
 // operator declared lost leaves for good, like a node that is being decommissioned.
-func planState(s statev1.NodeState) plan.NodeState {
+func NodeState(s statev1.NodeState) plan.NodeState {
 	switch s {
 	case statev1.NodeState_NODE_STATE_DRAINING:
 		return plan.Draining

@@ -1,4 +1,4 @@
-package cluster
+package placer
 
 import (
 	"fmt"
@@ -55,7 +55,7 @@ func TestFollowerKeepsUp(t *testing.T) {
 							t.Fatalf("after %v: %+v has not kept up, the leader has applied %d", at, g.Replicas[2], log.applied(at, true))
 						}
 					}
-					if b := g.Replicas[1]; b.CaughtUpFor < DefaultStabilise {
+					if b := g.Replicas[1]; b.CaughtUpFor < 10*time.Second {
 						t.Errorf("%+v has always kept up", b)
 					}
 				})

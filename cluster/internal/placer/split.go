@@ -1,4 +1,4 @@
-package cluster
+package placer
 
 import (
 	"context"
@@ -104,17 +104,17 @@ func checkSplitsFit(layout fsm.Layout, state plan.State, seen memory) error {
 
 // split begins a split, and reports whether it did. The leader of the parent does the work. Moves wait meanwhile, since they
 // would copy shards that are about to shrink, but not for a split that takes long.
-func (p *placer) split(ctx context.Context, s *statev1.Split) (begun bool) {
-	catalog := p.node.catalog
-	ctx, cancel := context.WithTimeout(ctx, p.node.cfg.RouteBudget)
+func (p *Placer) split(ctx context.Context, s *statev1.Split) (begun bool) {
+	catalog := p.node.Catalog
+	ctx, cancel := context.WithTimeout(ctx, p.node.Budget)
 	defer cancel()
 	if err := p.proposeToCatalog(ctx, &statev1.Command{Kind: &statev1.Command_BeginSplit{BeginSplit: s}}); err != nil {
-		p.node.log.Info("could not begin to split a shard yet; the node tries again", "shard", s.GetParent(), "error", err)
+		p.node.Log.Info("could not begin to split a shard yet; the node tries again", "shard", s.GetParent(), "error", err)
 		return false
 	}
-	p.node.log.Info("the cluster begins to split a shard", "shard", s.GetParent(), "new_shard", s.GetChild(), "wanted_shards", catalog.machine.Layout().Wanted)
+	p.node.Log.Info("the cluster begins to split a shard", "shard", s.GetParent(), "new_shard", s.GetChild(), "wanted_shards", catalog.Layout().Wanted)
 	failpoint.Hit("cluster/split-begun")
-	_ = catalog.await(ctx, func() (bool, error) { return catalog.machine.Splitting() == nil, nil }) // later rounds see how far it is
+	_ = p.node.Await(ctx, func() (bool, error) { return catalog.Splitting() == nil, nil }) // later rounds see how far it is
 	return true
 }
 

@@ -1,9 +1,12 @@
-package cluster
+// Package placer moves replicas to where they should be, and begins splits, while its node leads the catalog: it gathers the state
+// of the cluster, asks package plan which changes to make, and carries them out.
+package placer
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -19,45 +22,66 @@ import (
 // continue after that: a later round sees the result.
 const changePatience = 15 * time.Second
 
-// run moves replicas while this node leads the catalog, one term after the other, until
-// ctx ends.
-func (p *placer) run(ctx context.Context) {
-	ticker := time.NewTicker(p.timing.Every)
-	defer ticker.Stop()
-	var changes sync.WaitGroup
-	defer changes.Wait()
-	var led uint64
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-		term, leading := p.node.catalog.group.Leading()
-		if !leading || p.node.catalog.machine.Cluster().ID == "" {
-			led = 0
-			continue
-		}
-		if term != led {
-			p.remember(memory{})
-			led = term
-		}
-		for p.round(ctx, term, &changes) {
-		}
-	}
+// Node is all that a placer needs of its node. The functions are called concurrently.
+type Node struct {
+	Self *statev1.Node
+	Log  *slog.Logger
+	// Stabilise and Concurrent are those of cluster.PlacementTiming, and Commit is that of shard.Timing.
+	Stabilise  time.Duration
+	Concurrent int
+	Commit     time.Duration
+	// Budget bounds how long a round waits for a split.
+	Budget time.Duration
+	// Catalog is the node's replica, and Leading returns the term in which the node leads it.
+	Catalog *fsm.Catalog
+	Leading func() (term uint64, leading bool)
+	// Propose proposes a command to the catalog if this node leads it, and Await waits for a state of the catalog.
+	Propose func(context.Context, *statev1.Command) (*peerv1.ProposeResponse, error)
+	Await   func(ctx context.Context, cond func() (done bool, err error)) error
+	Asker   *survey.Asker
+	// ChangeMembership sends a change to one node, which may be this one.
+	ChangeMembership func(ctx context.Context, to string, req *peerv1.ChangeMembershipRequest) error
 }
 
-// round gathers the state of the cluster once and starts the changes that the planner
+// Placer carries out the plans of a cluster. One loop calls Round and Wait; the other methods are safe for concurrent use.
+type Placer struct {
+	node Node
+	// led is the term of the last round.
+	led     uint64
+	changes sync.WaitGroup
+
+	mu sync.Mutex // guards the fields below
+	// memory is from the last round of the loop. Its maps are never modified: each round
+	// builds new ones.
+	memory memory
+	// running holds the changes under way, by group.
+	running map[uint32]plan.Change
+}
+
+// New returns the placer of a node.
+func New(node Node) *Placer { return &Placer{node: node, running: map[uint32]plan.Change{}} }
+
+// Wait waits for the changes that rounds have started.
+func (p *Placer) Wait() { p.changes.Wait() }
+
+// Round gathers the state of the cluster once and starts the changes that the planner
 // allows, or splits a shard. After a split, the next round may follow at once.
-func (p *placer) round(ctx context.Context, term uint64, changes *sync.WaitGroup) (split bool) {
+func (p *Placer) Round(ctx context.Context, term uint64) (split bool) {
+	if p.node.Catalog.Cluster().ID == "" {
+		return false
+	}
+	if term != p.led {
+		p.remember(memory{})
+		p.led = term
+	}
 	look, cancel := context.WithTimeout(ctx, 2*survey.Patience)
 	state, _, seen := p.gatherState(look)
 	cancel()
 	seen.calm = p.grow(ctx, state)
-	due, wait := nextSplit(p.node.catalog.machine.Layout(), state, seen)
+	due, wait := nextSplit(p.node.Catalog.Layout(), state, seen)
 	seen.splitWait = wait
 	if before := p.lastRound().splitWait; wait.Node != "" && (wait.Node != before.Node || wait.Group != before.Group) {
-		p.node.log.Info("a split waits", "why", wait.Why)
+		p.node.Log.Info("a split waits", "why", wait.Why)
 	}
 	p.remember(seen)
 	next, waiting := plan.Next(state)
@@ -65,14 +89,14 @@ func (p *placer) round(ctx context.Context, term uint64, changes *sync.WaitGroup
 		return true
 	}
 	for _, w := range waiting {
-		p.node.log.Debug("placement cannot change a group yet", "group", w.Group, "node_waited_for", w.Node, "why", w.Why)
+		p.node.Log.Debug("placement cannot change a group yet", "group", w.Group, "node_waited_for", w.Node, "why", w.Why)
 	}
 	for _, c := range next {
 		// The plan is valid only in the term that it was made in.
-		if now, leading := p.node.catalog.group.Leading(); !leading || now != term {
+		if now, leading := p.node.Leading(); !leading || now != term {
 			break
 		}
-		p.startChange(ctx, c, groupOf(state, c.Group), changes)
+		p.startChange(ctx, c, state)
 	}
 	return false
 }
@@ -88,20 +112,18 @@ func groupOf(s plan.State, id uint32) plan.Group {
 
 // startChange makes a change concurrently with the loop, unless a change of the same
 // group is under way.
-func (p *placer) startChange(ctx context.Context, c plan.Change, g plan.Group, changes *sync.WaitGroup) {
+func (p *Placer) startChange(ctx context.Context, c plan.Change, state plan.State) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, busy := p.running[c.Group]; busy {
 		return
 	}
 	p.running[c.Group] = c
-	changes.Add(1)
-	go func() {
-		defer changes.Done()
-		log := p.node.log.With("change", c.Kind.String(), "group", c.Group, "on", c.Node)
+	p.changes.Go(func() {
+		log := p.node.Log.With("change", c.Kind.String(), "group", c.Group, "on", c.Node)
 		log.Info("placement begins a change of a group", "why", c.Why)
 		ctx, cancel := context.WithTimeout(ctx, changePatience)
-		err := p.makeChange(ctx, c, g)
+		err := p.MakeChange(ctx, c, state)
 		cancel()
 		switch {
 		case errors.Is(err, context.Canceled):
@@ -113,11 +135,12 @@ func (p *placer) startChange(ctx context.Context, c plan.Change, g plan.Group, c
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		delete(p.running, c.Group)
-	}()
+	})
 }
 
-// makeChange carries out one change. g is the group as the planner saw it.
-func (p *placer) makeChange(ctx context.Context, c plan.Change, g plan.Group) error {
+// MakeChange carries out one change. state is what the planner saw.
+func (p *Placer) MakeChange(ctx context.Context, c plan.Change, state plan.State) error {
+	g := groupOf(state, c.Group)
 	switch c.Kind {
 	case plan.Place:
 		err := p.proposeToCatalog(ctx, &statev1.Command{Kind: &statev1.Command_PlaceReplica{PlaceReplica: &statev1.PlaceReplica{Shard: c.Group, Node: c.Node}}})
@@ -150,29 +173,19 @@ func (p *placer) makeChange(ctx context.Context, c plan.Change, g plan.Group) er
 	if c.Kind == plan.Transfer {
 		failpoint.Hit("cluster/leadership-before-move")
 	}
-	err := p.changeMembership(ctx, g.Leader, req)
+	// Only the leader that the planner saw is asked: another leader may know a newer configuration.
+	err := p.node.ChangeMembership(ctx, g.Leader, req)
 	if c.Kind == plan.Transfer && err == nil {
 		failpoint.Hit("cluster/leadership-moved")
 	}
 	return err
 }
 
-// changeMembership sends a change only to the leader that the planner saw: another leader
-// may know a newer configuration.
-func (p *placer) changeMembership(ctx context.Context, leader string, req *peerv1.ChangeMembershipRequest) error {
-	if leader == p.node.cfg.Self.GetId() {
-		_, err := p.node.ChangeMembership(ctx, req)
-		return err
-	}
-	_, err := p.node.cfg.Peers.ChangeMembership(ctx, leader, req)
-	return err
-}
-
 // proposeToCatalog proposes a command to the catalog if this node still leads it. Another
 // leader makes its own plan.
-func (p *placer) proposeToCatalog(ctx context.Context, cmd *statev1.Command) error {
-	cmd.Principal = "node/" + p.node.cfg.Self.GetId()
-	resp, err := p.node.catalog.proposeHere(ctx, cmd)
+func (p *Placer) proposeToCatalog(ctx context.Context, cmd *statev1.Command) error {
+	cmd.Principal = "node/" + p.node.Self.GetId()
+	resp, err := p.node.Propose(ctx, cmd)
 	if err != nil {
 		return err
 	}

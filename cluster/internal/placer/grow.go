@@ -1,4 +1,4 @@
-package cluster
+package placer
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
@@ -25,9 +24,9 @@ type calm struct {
 	since time.Time
 }
 
-// adviseShards returns nil if the cluster has enough shards for its nodes, or is getting more.
-func (n *Node) adviseShards(state plan.State) *spexv1.ShardAdvice {
-	layout := n.catalog.machine.Layout()
+// AdviseShards returns nil if the cluster has enough shards for its nodes, or is getting more.
+func AdviseShards(catalog *fsm.Catalog, state plan.State) *spexv1.ShardAdvice {
+	layout := catalog.Layout()
 	if int(layout.Wanted) > len(layout.Slots) {
 		return nil
 	}
@@ -37,42 +36,25 @@ func (n *Node) adviseShards(state plan.State) *spexv1.ShardAdvice {
 	}
 	return &spexv1.ShardAdvice{
 		Shards: uint32(advice.Shards), Why: advice.Why, Command: fmt.Sprintf("spex cluster shards %d", advice.Shards),
-		Automatic: n.catalog.machine.Settings().AutoSplit,
+		Automatic: catalog.Settings().AutoSplit,
 	}
-}
-
-// stateByGossip returns enough of the cluster for adviseShards, without asking the nodes.
-func (n *Node) stateByGossip() plan.State {
-	alive := map[string]bool{n.cfg.Self.GetId(): true}
-	for _, m := range n.cfg.Members() {
-		alive[m.ID] = alive[m.ID] || m.Status == gossip.StatusAlive
-	}
-	catalog := n.catalog.machine
-	state := plan.State{Settings: plan.Settings{Replicas: catalog.Placing().Replicas}}
-	for _, node := range catalog.Nodes() {
-		state.Nodes = append(state.Nodes, plan.Node{ID: node.GetId(), State: planState(catalog.NodeState(node.GetId())), Alive: alive[node.GetId()]})
-	}
-	for _, p := range catalog.Placements() {
-		state.Groups = append(state.Groups, plan.Group{ID: p.GetShard()})
-	}
-	return state
 }
 
 // growth returns the number of shards that the cluster should ask for by itself, or 0. If it must not do so yet, wait says
 // why. before is the calm of the last round, and after that of this one.
-func (p *placer) growth(state plan.State, before calm) (shards uint32, wait string, after calm) {
-	if !p.node.catalog.machine.Settings().AutoSplit {
+func (p *Placer) growth(state plan.State, before calm) (shards uint32, wait string, after calm) {
+	if !p.node.Catalog.Settings().AutoSplit {
 		return 0, "", calm{}
 	}
-	advice := p.node.adviseShards(state)
+	advice := AdviseShards(p.node.Catalog, state)
 	if advice == nil {
 		return 0, "", calm{}
 	}
 	unrest := plan.Unrest(state)
 	var ids []string
-	for _, node := range p.node.catalog.machine.Nodes() {
+	for _, node := range p.node.Catalog.Nodes() {
 		ids = append(ids, node.GetId())
-		if node.GetVersion() != p.node.cfg.Self.GetVersion() || node.GetFeatureLevel() != fsm.FeatureLevel {
+		if node.GetVersion() != p.node.Self.GetVersion() || node.GetFeatureLevel() != fsm.FeatureLevel {
 			unrest = "the nodes run different releases"
 		}
 	}
@@ -81,16 +63,16 @@ func (p *placer) growth(state plan.State, before calm) (shards uint32, wait stri
 		return 0, wait + "while " + unrest, calm{}
 	}
 	if after = before; after.nodes != strings.Join(ids, " ") {
-		after = calm{strings.Join(ids, " "), p.now()}
+		after = calm{strings.Join(ids, " "), time.Now()}
 	}
-	if patience := min(growPatience, state.Settings.DeadAfter); p.now().Sub(after.since) < patience {
+	if patience := min(growPatience, state.Settings.DeadAfter); time.Now().Sub(after.since) < patience {
 		return 0, fmt.Sprintf("%sbefore the same nodes have been well for %v", wait, patience), after
 	}
 	return advice.GetShards(), "", after
 }
 
 // grow asks for more shards if the cluster should do so by itself. It returns the calm for the next round.
-func (p *placer) grow(ctx context.Context, state plan.State) calm {
+func (p *Placer) grow(ctx context.Context, state plan.State) calm {
 	shards, _, after := p.growth(state, p.lastRound().calm)
 	if shards == 0 {
 		return after
@@ -98,9 +80,9 @@ func (p *placer) grow(ctx context.Context, state plan.State) calm {
 	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
 	defer cancel()
 	if err := p.proposeToCatalog(ctx, &statev1.Command{Kind: &statev1.Command_SetShards{SetShards: &statev1.SetShards{Shards: shards}}}); err != nil {
-		p.node.log.Warn("could not ask for more shards; the node tries again", "shards", shards, "error", err)
+		p.node.Log.Warn("could not ask for more shards; the node tries again", "shards", shards, "error", err)
 	} else {
-		p.node.log.Info("the cluster has too few shards for its nodes, and splits them by itself", "shards", shards)
+		p.node.Log.Info("the cluster has too few shards for its nodes, and splits them by itself", "shards", shards)
 	}
 	return after
 }
