@@ -89,7 +89,7 @@ func (n *Node) readShard(ctx context.Context, id uint32, send func([]byte) error
 
 // PeerReadState sends the state of the replica on this node, once it has applied the index of the request.
 func (n *Node) PeerReadState(ctx context.Context, req *peerv1.ReadStateRequest, send func([]byte) error) error {
-	r, err := n.replica(req.GetTarget().GetGroup())
+	r, err := n.replicas.get(req.GetTarget().GetGroup())
 	if r == nil {
 		return route.NotHere(req.GetTarget().GetGroup(), err)
 	}
@@ -142,13 +142,13 @@ func (n *Node) CheckLoaded() error {
 		return err
 	}
 	if n.catalog.machine.Cluster().ID == "" {
-		return n.unavailable("the node has not read the catalog yet: try again")
+		return unavailable("the node has not read the catalog yet: try again")
 	}
 	return n.errAwaitsRestore()
 }
 
 func (n *Node) errAwaitsRestore() error {
-	return n.unavailable("the cluster waits for a restore (--await-restore): try again when `spex restore` has finished")
+	return unavailable("the cluster waits for a restore (--await-restore): try again when `spex restore` has finished")
 }
 
 // checkNoInstances refuses to begin a restore over instances. The catalog cannot: instances outlive their specification.
@@ -162,7 +162,7 @@ func (n *Node) checkNoInstances(ctx context.Context) error {
 	}
 	for _, s := range status.GetShards() {
 		if s.GetLeader() == "" {
-			return n.unavailable("shard %d has no leader: see `spex cluster status`, and try again", s.GetId())
+			return unavailable("shard %d has no leader: see `spex cluster status`, and try again", s.GetId())
 		}
 		if s.GetInstances() > 0 {
 			return fsm.Errorf(invalidArgument,
@@ -204,7 +204,7 @@ func (n *Node) Restore(ctx context.Context, req *spexv1.RestoreRequest) (*spexv1
 
 // proposeRestored puts records of a backup into a shard that this node leads.
 func (n *Node) proposeRestored(ctx context.Context, id uint32, cmd *statev1.Command) (*peerv1.ProposeResponse, error) {
-	r, err := n.replica(id)
+	r, err := n.replicas.get(id)
 	if r == nil || !states.Restores(cmd) {
 		return nil, route.NotHere(id, err)
 	}

@@ -101,7 +101,7 @@ func (n *Node) adopted(ctx context.Context, key fsm.SpecKey, since uint64) (m fs
 	err = n.catalog.await(ctx, func() (bool, error) {
 		var ok bool
 		if m, ok = n.catalog.machine.Model(key); !ok {
-			return false, n.unavailable("the catalog has no model for version %d of %q", key.Version, key.Name)
+			return false, unavailable("the catalog has no model for version %d of %q", key.Version, key.Name)
 		}
 		switch m.Mode {
 		case typesv1.ModelMode_MODEL_MODE_SEALED:
@@ -115,7 +115,7 @@ func (n *Node) adopted(ctx context.Context, key fsm.SpecKey, since uint64) (m fs
 		return true, nil
 	})
 	if ctx.Err() != nil && err != nil {
-		e := n.unavailable("%d of %d shards had acknowledged the %s model of %q when the time was up: the other shards will follow, so repeat the call to wait for them", len(m.Acknowledged), n.ShardCount(), modeWord(m.Mode), key.Name)
+		e := unavailable("%d of %d shards had acknowledged the %s model of %q when the time was up: the other shards will follow, so repeat the call to wait for them", len(m.Acknowledged), n.ShardCount(), modeWord(m.Mode), key.Name)
 		e.NotApplied = false
 		return m, e
 	}

@@ -16,7 +16,7 @@ import (
 // the failures.
 func (n *Node) CountInstances(ctx context.Context, req *spexv1.CountInstancesRequest) (*spexv1.CountInstancesResponse, error) {
 	if n.catalog.machine.Cluster().Shards == 0 {
-		return nil, n.unavailable("this node does not have the catalog yet: try again, or ask another node")
+		return nil, unavailable("this node does not have the catalog yet: try again, or ask another node")
 	}
 	ctx, cancel := answerContext(ctx)
 	defer cancel()

@@ -109,7 +109,7 @@ func (n *Node) GetHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*
 // same transition as a deviation, it adds up their counts.
 func (n *Node) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
 	if n.catalog.machine.Cluster().Shards == 0 {
-		return nil, n.unavailable("this node does not have the catalog yet: try again, or ask another node")
+		return nil, unavailable("this node does not have the catalog yet: try again, or ask another node")
 	}
 	ctx, cancel := answerContext(ctx)
 	defer cancel()

@@ -18,7 +18,7 @@ import (
 // MigrateInstances goes through the shards in order, and moves instances to the newest version of their specification. It
 // returns when it has finished all shards, or has done enough for one call.
 func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
-	to, err := n.migrationTarget(ctx, req)
+	to, err := n.catalog.migrationTarget(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -61,11 +61,11 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 }
 
 // migrationTarget returns the newest version by a linearizable read, if instances can move there.
-func (n *Node) migrationTarget(ctx context.Context, req *spexv1.MigrateInstancesRequest) (fsm.SpecKey, error) {
-	if err := n.catalog.needLevel(ctx, fsm.LevelRules, "a migration"); err != nil {
+func (c *catalog) migrationTarget(ctx context.Context, req *spexv1.MigrateInstancesRequest) (fsm.SpecKey, error) {
+	if err := c.needLevel(ctx, fsm.LevelRules, "a migration"); err != nil {
 		return fsm.SpecKey{}, err
 	}
-	return migration.Target(n.catalog.machine, req)
+	return migration.Target(c.machine, req)
 }
 
 // walkShards requests one page of a shard after the other, from a page token on, until add has enough or time gets short. It leaves a
@@ -106,7 +106,7 @@ func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv
 	if _, err := r.catchUp(ctx, to); err != nil {
 		return nil, err
 	}
-	planner := migration.Planner{Catalog: r.node.catalog.machine, Shard: r.machine, Queries: &r.node.queries, Now: r.node.cfg.Now()}
+	planner := migration.Planner{Catalog: r.node.catalog.machine, Shard: r.machine, Queries: r.node.queries, Now: r.node.cfg.Now()}
 	page, err := planner.Plan(to, req.GetWhere(), req.GetPageToken())
 	if err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv
 	cmd := page.Command
 	if cmd != nil {
 		// If the version is still the newest, the plan has no instance of a newer one.
-		if _, err := r.node.migrationTarget(ctx, req); err != nil {
+		if _, err := r.node.catalog.migrationTarget(ctx, req); err != nil {
 			return nil, err
 		}
 		cmd.Principal = principal

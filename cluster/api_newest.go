@@ -22,7 +22,7 @@ import (
 func (n *Node) listNewest(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
 	cluster := n.catalog.machine.Cluster()
 	if cluster.Shards == 0 {
-		return nil, n.unavailable("this node does not have the catalog yet: try again, or ask another node")
+		return nil, unavailable("this node does not have the catalog yet: try again, or ask another node")
 	}
 	at, err := route.ParseTimeToken(req.GetPageToken())
 	if err != nil {

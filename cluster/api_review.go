@@ -74,7 +74,7 @@ func (n *Node) seenToDeviate(ctx context.Context, key fsm.SpecKey, list []*types
 	}
 	err = api.NotSeen(key, open, resp.GetDeviations())
 	if err != nil && (len(resp.GetFailures()) > 0 || resp.GetTruncated() && !resp.GetOnlyOverflow()) {
-		return n.unavailable("not all deviations could be read from the shards: try again. Among the deviations that were read, %v", err)
+		return unavailable("not all deviations could be read from the shards: try again. Among the deviations that were read, %v", err)
 	}
 	return err
 }

@@ -91,7 +91,7 @@ func (n *Node) narrow(ctx context.Context, v fsm.SpecView) (*spexv1.SealModelRes
 		return nil, err
 	}
 	if len(failures) > 0 {
-		return nil, n.unavailable("shard %d did not report which transitions have happened, so the model of %q stays as it is: try again", failures[0].GetShard(), v.Key.Name)
+		return nil, unavailable("shard %d did not report which transitions have happened, so the model of %q stays as it is: try again", failures[0].GetShard(), v.Key.Name)
 	}
 	narrow := api.Narrow(n.catalog.machine, v.Key, counts)
 	if narrow == nil {

@@ -181,7 +181,7 @@ func (c *catalog) refresh(ctx context.Context) error {
 		return err
 	}
 	if c.machine.Cluster().ID == "" {
-		return c.node.unavailable("the servers are forming the cluster: try again")
+		return unavailable("the servers are forming the cluster: try again")
 	}
 	return nil
 }

@@ -37,12 +37,12 @@ type cleaning struct {
 }
 
 // cleaningOf returns the work for a replica, or nil if it is not open.
-func (n *Node) cleaningOf(id uint32) *cleaning {
-	open, _ := n.host.Get(id)
+func (set *replicaSet) cleaningOf(id uint32) *cleaning {
+	open, _ := set.node.host.Get(id)
 	g, _ := open.(*shard.Group)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	job := &cleaning{id: id, group: g, files: n.stores[id], state: n.machines[id]}
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	job := &cleaning{id: id, group: g, files: set.stores[id], state: set.machines[id]}
 	if g == nil || job.files == nil || job.state == nil && id != store.CatalogGroup {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (n *Node) reclaimNode() reclaimNode {
 		log: n.log, level: n.spaceLevel,
 		states: func() map[uint32]reclaimable {
 			states := map[uint32]reclaimable{}
-			for id, m := range n.openMachines() {
+			for id, m := range n.replicas.openMachines() {
 				states[id] = m
 			}
 			return states
@@ -119,7 +119,7 @@ func (n *Node) cleanForRoom(ctx context.Context, shards []uint32) error {
 	var work sync.WaitGroup
 	kept := make([]error, len(shards))
 	for i, id := range shards {
-		job := n.cleaningOf(id)
+		job := n.replicas.cleaningOf(id)
 		if job == nil {
 			continue
 		}
@@ -182,13 +182,13 @@ func (n *Node) pad(ctx context.Context, id uint32) error {
 }
 
 func (n *Node) padHere(ctx context.Context, id uint32) error {
-	r, err := n.replica(id)
+	r, err := n.replicas.get(id)
 	if r == nil {
 		return route.NotHere(id, err)
 	}
 	term, leading := r.group.Leading()
 	if !leading {
-		return cmp.Or[error](r.leads(), n.unavailable("the shard has just got its leader: try again"))
+		return cmp.Or[error](r.leads(), unavailable("the shard has just got its leader: try again"))
 	}
 	_, err = r.group.Propose(ctx, &statev1.Command{Kind: &statev1.Command_Lead{Lead: &statev1.Lead{Term: term, NodeId: n.cfg.Self.GetId()}}})
 	return err

@@ -49,9 +49,9 @@ func (r *reservations) ask(shard uint32, need, free uint64, copying func(shard u
 }
 
 // reserveForCopy responds to a leader that is about to send this node a copy of a shard.
-func (n *Node) reserveForCopy(shard uint32, need uint64) (left uint64) {
-	return n.reserved.ask(shard, need, n.spare(n.space.Message()), func(id uint32) bool {
-		r, _ := n.replica(id)
+func (set *replicaSet) reserveForCopy(shard uint32, need uint64) (left uint64) {
+	return set.reserved.ask(shard, need, set.spare(set.node.space.Message()), func(id uint32) bool {
+		r, _ := set.get(id)
 		if r == nil {
 			return false
 		}
@@ -61,24 +61,24 @@ func (n *Node) reserveForCopy(shard uint32, need uint64) (left uint64) {
 }
 
 // roomForCopy is shard.Config.Room for one shard.
-func (n *Node) roomForCopy(ctx context.Context, node string, id uint32, need uint64) (free uint64, ok bool) {
+func (set *replicaSet) roomForCopy(ctx context.Context, node string, id uint32, need uint64) (free uint64, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
 	defer cancel()
-	resp := n.asker.Node(ctx, node, &peerv1.StatusRequest{Groups: []uint32{id}, CopyBytes: need})
+	resp := set.node.asker.Node(ctx, node, &peerv1.StatusRequest{Groups: []uint32{id}, CopyBytes: need})
 	switch {
 	case len(resp.GetGroups()) == 0 || !survey.TakesPart(resp.GetGroups()[0]):
 		return 0, false
 	case resp.CopyRoomBytes == nil: // an earlier release
-		return n.spare(resp.GetSpace()), true
+		return set.spare(resp.GetSpace()), true
 	}
 	return resp.GetCopyRoomBytes(), true
 }
 
 // spare returns how many bytes may be written to a disk before its node stops its shards. A disk that is not watched has
 // no limit.
-func (n *Node) spare(disk *typesv1.Space) uint64 {
+func (set *replicaSet) spare(disk *typesv1.Space) uint64 {
 	if disk.GetTotalBytes() == 0 {
 		return math.MaxUint64
 	}
-	return n.cfg.Space.Limits.Spare(disk.GetFreeBytes(), disk.GetTotalBytes())
+	return set.node.cfg.Space.Limits.Spare(disk.GetFreeBytes(), disk.GetTotalBytes())
 }

@@ -23,11 +23,11 @@ func inDoubt(err error) error {
 // inEffect returns the error for a command that was applied, but whose effect this
 // node did not see in time.
 func (n *Node) inEffect(err error) error {
-	e := n.unavailable("the command was applied, but not yet by this node's replica of the catalog: %v", err)
+	e := unavailable("the command was applied, but not yet by this node's replica of the catalog: %v", err)
 	e.NotApplied = false
 	return e
 }
 
-func (n *Node) unavailable(format string, args ...any) *fsm.Error {
+func unavailable(format string, args ...any) *fsm.Error {
 	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
 }

@@ -63,7 +63,7 @@ type raftGroups struct {
 }
 
 func (h *raftGroups) Open(cfg shard.Config) (group, error) {
-	st, err := h.node.openStores(cfg.ID)
+	st, err := h.node.replicas.openStores(cfg.ID)
 	if err != nil {
 		return nil, err
 	}

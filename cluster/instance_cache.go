@@ -33,26 +33,26 @@ func divideCache(configured int64, memory uint64) (blocks, records int64) {
 }
 
 // openCaches makes what the states of the shards share.
-func (n *Node) openCaches() {
-	blocks, records := divideCache(n.cfg.InstanceCacheBytes, n.cfg.Memory.TotalBytes)
-	n.states = pebblekv.NewShared(pebblekv.Options{CacheBytes: blocks, Spare: n.cfg.Space.Spare, Logger: n.log})
-	n.records = diskstate.NewBudget(records)
+func (set *replicaSet) openCaches() {
+	blocks, records := divideCache(set.node.cfg.InstanceCacheBytes, set.node.cfg.Memory.TotalBytes)
+	set.states = pebblekv.NewShared(pebblekv.Options{CacheBytes: blocks, Spare: set.node.cfg.Space.Spare, Logger: set.node.log})
+	set.records = diskstate.NewBudget(records)
 }
 
 // StorageStats returns figures about the instances on this node's disk.
 func (n *Node) StorageStats() diskstate.NodeStats {
-	stats := diskstate.NodeStats{Stores: n.states.Stats(), Shards: map[uint32]diskstate.Stats{}}
-	for id, m := range n.openMachines() {
+	stats := diskstate.NodeStats{Stores: n.replicas.states.Stats(), Shards: map[uint32]diskstate.Stats{}}
+	for id, m := range n.replicas.openMachines() {
 		stats.Shards[id] = m.Stats()
 	}
 	return stats
 }
 
 // openMachines returns the states on disk that are open, by shard.
-func (n *Node) openMachines() map[uint32]*diskstate.Machine {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return maps.Clone(n.machines)
+func (set *replicaSet) openMachines() map[uint32]*diskstate.Machine {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return maps.Clone(set.machines)
 }
 
 // storageAlarms returns a sentence for each thing that is about to stop the shards of a node, although they still run.

@@ -26,7 +26,7 @@ func (n *Node) ChangeMembership(ctx context.Context, req *peerv1.ChangeMembershi
 	id := req.GetTarget().GetGroup()
 	g, ok := n.host.Get(id)
 	if !ok {
-		_, err := n.replica(id)
+		_, err := n.replicas.get(id)
 		return nil, route.NotHere(id, err)
 	}
 	c := shard.MemberChange{
@@ -39,7 +39,7 @@ func (n *Node) ChangeMembership(ctx context.Context, req *peerv1.ChangeMembershi
 	}
 	if c.Kind == shard.TransferChange {
 		failpoint.Hit("cluster/transfer-received")
-	} else if r, _ := n.replica(id); r != nil {
+	} else if r, _ := n.replicas.get(id); r != nil {
 		release, err := r.holdSplits()
 		if err != nil {
 			return nil, err

@@ -1,9 +1,6 @@
 package cluster
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/workflows"
 )
@@ -13,13 +10,11 @@ func (n *Node) Models() []fsm.ModelStatus { return n.catalog.machine.Models() }
 
 // Workflows returns what this node has counted for each specification. It asks no other node.
 func (n *Node) Workflows() workflows.Reading {
-	n.mu.Lock()
-	open := slices.Collect(maps.Values(n.replicas))
-	n.mu.Unlock()
-	replicas := make([]workflows.Replica, len(open))
-	for i, r := range open {
+	open, _ := n.replicas.list()
+	replicas := make([]workflows.Replica, 0, len(open))
+	for _, r := range open {
 		_, leading := r.group.Leading()
-		replicas[i] = workflows.Replica{Shard: r.machine, Leading: leading}
+		replicas = append(replicas, workflows.Replica{Shard: r.machine, Leading: leading})
 	}
 	return n.meter.Read(n.catalog.machine, replicas)
 }

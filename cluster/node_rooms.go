@@ -59,11 +59,11 @@ func (n *Node) newRouter() *route.Router {
 		Ask: n.askPeer, Watch: n.cfg.background.watch, Jitter: n.cfg.jitter,
 		Group: func(id uint32) (route.Group, bool) { return n.host.Get(id) },
 		Holds: func(id uint32) bool {
-			r, _ := n.replica(id)
+			r, _ := n.replicas.get(id)
 			return r != nil
 		},
 		Serve: func(ctx context.Context, id uint32, req *peerv1.ForwardRequest) (*peerv1.ForwardResponse, error) {
-			r, err := n.replica(id)
+			r, err := n.replicas.get(id)
 			if r == nil {
 				return nil, route.NotHere(id, err)
 			}
@@ -87,5 +87,13 @@ func (n *Node) newPlacer() *placer.Placer {
 			}
 			return err
 		},
+	})
+}
+
+func (n *Node) newReplicaSet() *replicaSet {
+	return newReplicaSet(replicaNode{
+		cfg: &n.cfg, log: n.log, ctx: n.ctx, catalog: n.catalog, host: n.host, groupConfig: n.groupConfig,
+		space: n.space, asker: n.asker, meter: &n.meter, transfer: n.TransferLeadership,
+		clock: n.clock, judge: n.judge, queries: &n.queries, deviations: n.deviations, leads: n.leads,
 	})
 }

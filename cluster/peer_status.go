@@ -32,11 +32,11 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	if n.cfg.Alarms != nil {
 		resp.Alarms = append(resp.Alarms, n.cfg.Alarms()...)
 	}
-	resp.Alarms = append(resp.Alarms, storageAlarms(n.openMachines(), filesys.OpenFiles())...)
+	resp.Alarms = append(resp.Alarms, storageAlarms(n.replicas.openMachines(), filesys.OpenFiles())...)
 	resp.Alarms = append(resp.Alarms, n.reclaimer.alarms()...)
 	if asked(store.CatalogGroup) {
 		_, leading := n.catalog.group.Leading()
-		if alarm := n.stuckSplit(); alarm != "" && (leading || n.catalog.group.Status().Leader == "") {
+		if alarm := n.replicas.stuckSplit(); alarm != "" && (leading || n.catalog.group.Status().Leader == "") {
 			resp.Alarms = append(resp.Alarms, alarm)
 		}
 		if leading {
@@ -47,20 +47,16 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 		}
 		resp.Groups = append(resp.Groups, groupStatus(n.catalog.group, fsm.Stats{}))
 	}
-	n.mu.Lock()
-	replicas := make([]*replica, 0, len(n.replicas))
-	for id, r := range n.replicas {
-		if asked(id) {
-			replicas = append(replicas, r)
-		}
-	}
-	for id, err := range n.refused {
+	replicas, refused := n.replicas.list()
+	for id, err := range refused {
 		if asked(id) {
 			resp.Groups = append(resp.Groups, &peerv1.GroupStatus{Group: id, State: survey.StateRefused, Error: describeFailure(err)})
 		}
 	}
-	n.mu.Unlock()
-	for _, r := range replicas {
+	for id, r := range replicas {
+		if !asked(id) {
+			continue
+		}
 		st := groupStatus(r.group, r.machine.Stats())
 		if r.state != nil {
 			own, all := r.state.OwnBytes(), r.state.Bytes()

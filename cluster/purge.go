@@ -53,13 +53,11 @@ func (p *purger) marks() (map[uint32]replicaMark, error) {
 
 func (p *purger) openMarks() map[uint32]replicaMark {
 	n := p.node
-	n.mu.Lock()
-	replicas := maps.Clone(n.replicas)
+	replicas, refused := n.replicas.list()
 	marks := map[uint32]replicaMark{}
-	for id := range n.refused {
+	for id := range refused {
 		marks[id] = replicaMark{}
 	}
-	n.mu.Unlock()
 	marks[store.CatalogGroup] = replicaMark{n.catalog.machine.Erased(), n.catalog.group}
 	for id, r := range replicas {
 		marks[id] = replicaMark{r.machine.Erased(), r.group}
@@ -114,7 +112,7 @@ func (p *purger) purge(ctx context.Context) error {
 	for _, id := range slices.Sorted(maps.Keys(marks)) {
 		if m := marks[id]; m.Index == 0 || m == before[id] {
 			continue
-		} else if job := p.node.cleaningOf(id); job == nil || group(job.group) != m.group {
+		} else if job := p.node.replicas.cleaningOf(id); job == nil || group(job.group) != m.group {
 			fail(id, errors.New("its replica is not open"))
 		} else {
 			job.through, jobs = m.Index, append(jobs, job)

@@ -32,22 +32,22 @@ func describeFailure(err error) string {
 }
 
 // mendLoop brings back the replicas that have halted, or could not be opened, because of their state on disk.
-func (n *Node) mendLoop(ctx context.Context) {
+func (set *replicaSet) mendLoop(ctx context.Context) {
 	pause := firstMend
 	for {
-		failed := n.failedStates()
+		failed := set.failedStates()
 		if len(failed) == 0 {
 			pause = firstMend
 			select {
-			case <-n.stateFailed:
+			case <-set.stateFailed:
 				continue
 			case <-ctx.Done():
 				return
 			}
 		}
 		for _, id := range slices.Sorted(maps.Keys(failed)) {
-			if err := n.mend(ctx, id, failed[id]); err != nil && ctx.Err() == nil && pause == lastMend {
-				n.log.Warn("the replica of the shard cannot be rebuilt yet; the node tries again", "shard", id, "error", err)
+			if err := set.mend(ctx, id, failed[id]); err != nil && ctx.Err() == nil && pause == lastMend {
+				set.node.log.Warn("the replica of the shard cannot be rebuilt yet; the node tries again", "shard", id, "error", err)
 			}
 		}
 		if sleep(ctx, pause) != nil {
@@ -58,64 +58,62 @@ func (n *Node) mendLoop(ctx context.Context) {
 }
 
 // failedStates returns the shards that are placed here and do not run because of their state or of a shortage, each with the cause.
-func (n *Node) failedStates() map[uint32]error {
-	n.mu.Lock()
-	failed, replicas := maps.Clone(n.refused), maps.Clone(n.replicas)
-	n.mu.Unlock()
+func (set *replicaSet) failedStates() map[uint32]error {
+	replicas, failed := set.list()
 	for id, r := range replicas {
 		failed[id] = r.group.Status().Halted
 	}
 	maps.DeleteFunc(failed, func(id uint32, err error) bool {
 		// retryUnfinished has the replicas that have not closed, or are half deleted.
 		short := filesys.Shortage(err) && !errors.As(err, new(*unfinishedError))
-		return !errors.Is(err, diskstate.ErrDamaged) && !errors.Is(err, diskstate.ErrUnavailable) && !short || !n.placedHere(id)
+		return !errors.Is(err, diskstate.ErrDamaged) && !errors.Is(err, diskstate.ErrUnavailable) && !short || !set.placedHere(id)
 	})
 	return failed
 }
 
 // mend opens a replica again. If its state is damaged, it first deletes the state, or the whole replica if its own log
 // and snapshot do not lead back to the state.
-func (n *Node) mend(ctx context.Context, id uint32, cause error) error {
+func (set *replicaSet) mend(ctx context.Context, id uint32, cause error) error {
 	if !errors.Is(cause, diskstate.ErrDamaged) {
-		return n.reopenAfter(ctx, id, cause, func() error { return nil })
+		return set.reopenAfter(ctx, id, cause, func() error { return nil })
 	}
-	if !n.hasMarker(id) {
-		return n.reopenAfter(ctx, id, cause, func() error {
-			if n.hasMarker(id) {
+	if !set.hasMarker(id) {
+		return set.reopenAfter(ctx, id, cause, func() error {
+			if set.hasMarker(id) {
 				return errors.New("its log was cut meanwhile")
 			}
-			n.log.Warn("the node deletes the damaged state of the shard, and rebuilds it from its own log", "shard", id)
-			return diskstate.Discard(n.cfg.Store.StateDir(id))
+			set.node.log.Warn("the node deletes the damaged state of the shard, and rebuilds it from its own log", "shard", id)
+			return diskstate.Discard(set.node.cfg.Store.StateDir(id))
 		})
 	}
-	lead, err := n.livesWithout(ctx, id)
+	lead, err := set.livesWithout(ctx, id)
 	if err != nil {
 		return err
 	}
 	// The new replica will end the leader's term. A transfer does that with a shorter pause.
-	if own, err := n.termOf(id); err == nil && own >= lead.GetTerm() {
-		_ = n.TransferLeadership(ctx, id, "")
+	if own, err := set.termOf(id); err == nil && own >= lead.GetTerm() {
+		_ = set.node.transfer(ctx, id, "")
 	}
-	return n.reopenAfter(ctx, id, cause, func() error { return n.forgetReplica(ctx, id) })
+	return set.reopenAfter(ctx, id, cause, func() error { return set.forgetReplica(ctx, id) })
 }
 
 // reopenAfter closes a replica that has failed, calls change, and opens the replica again.
-func (n *Node) reopenAfter(ctx context.Context, id uint32, cause error, change func() error) error {
-	n.moving.Lock()
-	defer n.moving.Unlock()
-	if n.failedStates()[id] == nil { // it was moved away or stopped meanwhile
+func (set *replicaSet) reopenAfter(ctx context.Context, id uint32, cause error, change func() error) error {
+	set.moving.Lock()
+	defer set.moving.Unlock()
+	if set.failedStates()[id] == nil { // it was moved away or stopped meanwhile
 		return nil
 	}
-	if err := n.closeReplica(ctx, id, cause); err != nil {
+	if err := set.closeReplica(ctx, id, cause); err != nil {
 		return err
 	}
 	if err := change(); err != nil {
 		return err
 	}
-	n.mu.Lock()
-	delete(n.refused, id)
-	n.mu.Unlock()
-	n.openReplica(id)
+	set.mu.Lock()
+	delete(set.refused, id)
+	set.mu.Unlock()
+	set.openReplica(id)
 	return nil
 }
 
@@ -125,13 +123,13 @@ func (n *Node) reopenAfter(ctx context.Context, id uint32, cause error, change f
 // begins in a later term than this one ever had. So it cannot vote twice in a term, and it follows no leader that may
 // count on an acknowledgement of this one. And as a replica that has returned, it votes only when it has an entry of its
 // leader's term, and with it all that was committed in the terms before (see shard.Stores.Returned).
-func (n *Node) forgetReplica(ctx context.Context, id uint32) error {
-	term, err := n.termOf(id)
+func (set *replicaSet) forgetReplica(ctx context.Context, id uint32) error {
+	term, err := set.termOf(id)
 	if err != nil {
 		return err
 	}
-	n.log.Warn("the node deletes its damaged replica of the shard, and rebuilds it from the other replicas", "shard", id)
-	if err := n.deleteReplica(ctx, id, term+1); err != nil {
+	set.node.log.Warn("the node deletes its damaged replica of the shard, and rebuilds it from the other replicas", "shard", id)
+	if err := set.deleteReplica(ctx, id, term+1); err != nil {
 		return err
 	}
 	failpoint.Hit("cluster/damaged-replica-deleted")
@@ -139,8 +137,8 @@ func (n *Node) forgetReplica(ctx context.Context, id uint32) error {
 }
 
 // termOf returns the term of the replica on this node.
-func (n *Node) termOf(id uint32) (uint64, error) {
-	files, err := n.openStores(id)
+func (set *replicaSet) termOf(id uint32) (uint64, error) {
+	files, err := set.openStores(id)
 	if err != nil {
 		return 0, err
 	}
@@ -148,8 +146,8 @@ func (n *Node) termOf(id uint32) (uint64, error) {
 }
 
 // hasMarker reports whether the newest snapshot of a replica is a marker, or cannot be read.
-func (n *Node) hasMarker(id uint32) bool {
-	files, err := n.openStores(id)
+func (set *replicaSet) hasMarker(id uint32) bool {
+	files, err := set.openStores(id)
 	if err != nil {
 		return true
 	}
@@ -169,9 +167,9 @@ func markerOf(files *store.Group) (id string, err error) {
 
 // livesWithout returns the status of a shard's leader, if the voters on other nodes are a majority that is up to date.
 // Only then is the replica on this node not needed, not even for its vote.
-func (n *Node) livesWithout(ctx context.Context, id uint32) (*peerv1.GroupStatus, error) {
-	leader, lead := n.asker.Leader(ctx, id)
-	if lead == nil || leader == n.cfg.Self.GetId() {
+func (set *replicaSet) livesWithout(ctx context.Context, id uint32) (*peerv1.GroupStatus, error) {
+	leader, lead := set.node.asker.Leader(ctx, id)
+	if lead == nil || leader == set.node.cfg.Self.GetId() {
 		return nil, errors.New("no other node leads the shard")
 	}
 	ctx, cancel := context.WithTimeout(ctx, survey.Patience)
@@ -185,8 +183,8 @@ func (n *Node) livesWithout(ctx context.Context, id uint32) (*peerv1.GroupStatus
 		}
 		return current > len(lead.GetVoters())/2
 	}
-	others := slices.DeleteFunc(slices.Clone(lead.GetVoters()), func(v string) bool { return v == n.cfg.Self.GetId() })
-	if !enough(n.asker.Members(ctx, id, others, enough)) {
+	others := slices.DeleteFunc(slices.Clone(lead.GetVoters()), func(v string) bool { return v == set.node.cfg.Self.GetId() })
+	if !enough(set.node.asker.Members(ctx, id, others, enough)) {
 		return nil, fmt.Errorf("fewer than %d voters on other nodes are up to date", len(lead.GetVoters())/2+1)
 	}
 	return lead, nil

@@ -95,7 +95,7 @@ func age(now, contact time.Time) int64 {
 
 // reader answers reads from this replica, once prepareRead has made it fresh enough.
 func (r *replica) reader(ctx context.Context, namespace string) *api.Reader {
-	return &api.Reader{ID: r.id, Machine: r.machine, Queries: &r.node.queries, Specs: callctx.LimitsFrom(ctx).In(namespace), Now: r.node.cfg.Now}
+	return &api.Reader{ID: r.id, Machine: r.machine, Queries: r.node.queries, Specs: callctx.LimitsFrom(ctx).In(namespace), Now: r.node.cfg.Now}
 }
 
 func (r *replica) serveGet(ctx context.Context, req *spexv1.GetInstanceRequest) (*spexv1.GetInstanceResponse, error) {

@@ -60,7 +60,7 @@ func TestAStaleReadLeavesAReplicaThatCannotRead(t *testing.T) {
 		defer n.stop()
 		catalogtest.Form(t, n.catalog.machine, tc.replicas...)
 		machine := shardWithInstances(t)
-		n.replicas[1] = &replica{id: 1, node: n, machine: machine, group: leadingGroup{}}
+		n.replicas.open[1] = &replica{id: 1, node: n.replicas.node, set: n.replicas, machine: machine, group: leadingGroup{}}
 		req := &spexv1.GetInstanceRequest{Namespace: "default", Id: "o-1", Consistency: spexv1.Consistency_CONSISTENCY_STALE}
 		if _, err := n.GetInstance(t.Context(), req); fsm.ReasonOf(err) != typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND {
 			t.Fatalf("while its own replica can read: %v", err)
@@ -79,7 +79,7 @@ func TestAnOlderNodeGetsNoPagesByTime(t *testing.T) {
 	n := newNode(NodeConfig{Self: &statev1.Node{Id: "a"}, groups: reachGroups{}, Now: time.Now})
 	defer n.stop()
 	catalogtest.Form(t, n.catalog.machine, "a")
-	r := &replica{id: 1, node: n, machine: shardWithInstances(t), group: leadingGroup{}}
+	r := &replica{id: 1, node: n.replicas.node, set: n.replicas, machine: shardWithInstances(t), group: leadingGroup{}}
 	list := &spexv1.ListInstancesRequest{Namespace: "default", Order: spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, Consistency: spexv1.Consistency_CONSISTENCY_STALE}
 	for _, slots := range []*peerv1.SlotSpan{nil, {End: fsm.AllSlots().End}} {
 		req := listRequest(list, "", 1)

@@ -19,19 +19,19 @@ const markerFileBytes = 4 << 10
 // openState opens the machine of a shard at its last checkpoint, and completes the configuration of its group. The node
 // keeps the machine until closeState.
 func (r *replica) openState(cfg *shard.Config) error {
-	n := r.node
-	if n.states == nil { // the simulation
+	set := r.set
+	if set.states == nil { // the simulation
 		r.machine = fsm.NewShard()
 		cfg.Machine = r.machine
 		return nil
 	}
-	files, err := n.openStores(r.id)
+	files, err := set.openStores(r.id)
 	if err != nil {
 		return err
 	}
 	r.state, err = diskstate.Open(diskstate.Options{
-		Stores: n.states, Dir: files.StateDir(), Owner: files.ReplicaID(), Budget: n.records, Logger: r.log,
-		After: r.divide, Interrupt: func() error { return cmp.Or(n.ctx.Err(), n.space.Stopped()) },
+		Stores: set.states, Dir: files.StateDir(), Owner: files.ReplicaID(), Budget: set.records, Logger: r.log,
+		After: r.divide, Interrupt: func() error { return cmp.Or(set.node.ctx.Err(), set.node.space.Stopped()) },
 	})
 	if err != nil {
 		return err
@@ -39,19 +39,19 @@ func (r *replica) openState(cfg *shard.Config) error {
 	r.machine = r.state.Shard()
 	cfg.Machine, cfg.Stores.State = r.state, r.state
 	cfg.Room = func(ctx context.Context, node string, need uint64) (uint64, bool) {
-		return n.roomForCopy(ctx, node, r.id, need)
+		return set.roomForCopy(ctx, node, r.id, need)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.machines[r.id] = r.state
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.machines[r.id] = r.state
 	return nil
 }
 
 // closeState closes the machine of a shard, if it is open. That also ends a write for which its group waits.
-func (n *Node) closeState(ctx context.Context, id uint32) error {
-	n.mu.Lock()
-	m := n.machines[id]
-	n.mu.Unlock()
+func (set *replicaSet) closeState(ctx context.Context, id uint32) error {
+	set.mu.Lock()
+	m := set.machines[id]
+	set.mu.Unlock()
 	if m == nil {
 		return nil
 	}
@@ -59,11 +59,11 @@ func (n *Node) closeState(ctx context.Context, id uint32) error {
 	if err != nil && ctx.Err() != nil {
 		return err
 	} else if err != nil && m.Err() == nil {
-		n.log.Warn("the state of the shard did not close cleanly", "shard", id, "error", err)
+		set.node.log.Warn("the state of the shard did not close cleanly", "shard", id, "error", err)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	delete(n.machines, id)
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	delete(set.machines, id)
 	return nil
 }
 
@@ -80,29 +80,29 @@ func (r *replica) checkReads() error {
 
 // checkConversion fails if the disk has no room for the states of the shards that an earlier release has kept in memory.
 // The node must not start then: it would tell the cluster that it knows the new feature level, and so close the way back.
-func (n *Node) checkConversion(groups []uint32) error {
+func (set *replicaSet) checkConversion(groups []uint32) error {
 	var shards int
 	var need uint64 // a state is smaller than its snapshot, but needs room to be compacted
 	for _, id := range groups {
-		if size := n.cfg.Store.SnapshotBytes(id); id != store.CatalogGroup && size > markerFileBytes && n.mustConvert(id) {
+		if size := set.node.cfg.Store.SnapshotBytes(id); id != store.CatalogGroup && size > markerFileBytes && set.mustConvert(id) {
 			shards, need = shards+1, need+size
 		}
 	}
 	if shards == 0 {
 		return nil
 	}
-	if spare := n.spare(n.space.Message()); spare < need {
+	if spare := set.spare(set.node.space.Message()); spare < need {
 		return fmt.Errorf("this release keeps instances on disk, and needs %s there to convert the shards of this node, but can use only %s (%s): "+
-			"make room or enlarge the disk, or start the earlier release again: its data is unchanged", wording.Bytes(need), wording.Bytes(spare), n.space.Describe())
+			"make room or enlarge the disk, or start the earlier release again: its data is unchanged", wording.Bytes(need), wording.Bytes(spare), set.node.space.Describe())
 	}
-	n.log.Info("the node converts its shards: from now on it keeps their instances on disk", "shards", shards, "snapshots", wording.Bytes(need))
+	set.node.log.Info("the node converts its shards: from now on it keeps their instances on disk", "shards", shards, "snapshots", wording.Bytes(need))
 	return nil
 }
 
 // mustConvert reports whether the newest snapshot of a shard is from before the upgrade, and newer than its state: there
 // is no state yet, or an earlier release has gone on without it. It leaves the errors to openReplica.
-func (n *Node) mustConvert(id uint32) bool {
-	files, err := n.openStores(id)
+func (set *replicaSet) mustConvert(id uint32) bool {
+	files, err := set.openStores(id)
 	if err != nil {
 		return false
 	}
@@ -115,10 +115,10 @@ func (n *Node) mustConvert(id uint32) bool {
 		return false
 	}
 	defer full.Close()
-	m, err := diskstate.Open(diskstate.Options{Stores: n.states, Dir: files.StateDir(), Owner: files.ReplicaID()})
+	m, err := diskstate.Open(diskstate.Options{Stores: set.states, Dir: files.StateDir(), Owner: files.ReplicaID()})
 	if err != nil {
 		return true
 	}
-	defer m.Close(n.ctx)
+	defer m.Close(set.node.ctx)
 	return m.Converts(full)
 }

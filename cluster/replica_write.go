@@ -178,7 +178,7 @@ func (r *replica) judged(ctx context.Context, res *fsm.StepResult) *fsm.StepResu
 		if moved == nil {
 			break
 		}
-		r = r.node.awaitReplica(ctx, moved.MovedTo)
+		r = r.set.awaitReplica(ctx, moved.MovedTo)
 	}
 	return res
 }

@@ -153,13 +153,13 @@ func (w *world) forwarded(ctx context.Context, n *Node, req *peerv1.ForwardReque
 // losing has a node delete a replica that the catalog places elsewhere.
 func (w *world) losing(ctx context.Context, n *Node, id uint32) {
 	if w.breaks != deletesUnasked {
-		_ = n.deleteMoved(ctx, id)
+		_ = n.replicas.deleteMoved(ctx, id)
 		return
 	}
 	call, cancel := context.WithTimeout(ctx, n.cfg.RouteBudget)
 	defer cancel()
-	if n.catalog.refresh(call) == nil && !n.placedHere(id) {
-		_ = n.deleteReplica(ctx, id, 0)
+	if n.catalog.refresh(call) == nil && !n.replicas.placedHere(id) {
+		_ = n.replicas.deleteReplica(ctx, id, 0)
 	}
 }
 

@@ -208,7 +208,7 @@ func (l *abstractLog) elect(r *logReplica) bool {
 		l.resign(r)
 		return false
 	}
-	if rep, _ := r.proc.node.replica(l.id); rep != nil {
+	if rep, _ := r.proc.node.replicas.get(l.id); rep != nil {
 		rep.inStep.Store(0)
 	}
 	return true

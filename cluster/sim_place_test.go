@@ -104,7 +104,7 @@ func TestPlacementShrinksWhileTheLeaderIsAsked(t *testing.T) {
 			}
 			return nil
 		}}
-		if _, err := n.termIfNotMember(t.Context(), 1); err != nil {
+		if _, err := n.replicas.termIfNotMember(t.Context(), 1); err != nil {
 			t.Error(err)
 		}
 		if left := n.catalog.machine.Placement(1).GetReplicas(); len(left) != 1 {
@@ -166,24 +166,24 @@ func TestShardThatDidNotCloseIsOpenedAgain(t *testing.T) {
 		p := w.nodes[w.others(w.log(1).leader.proc.id)[0]].proc
 		n := p.node
 		stubborn := &stubbornGroups{groups: n.host, left: 2}
-		n.host = stubborn
-		n.reopen(t.Context(), 1)
+		n.replicas.node.host = stubborn
+		n.replicas.reopen(t.Context(), 1)
 		for _, left := range []bool{true, false} {
-			if r, err := n.replica(1); r != nil || err == nil {
+			if r, err := n.replicas.get(1); r != nil || err == nil {
 				t.Fatalf("it hangs, and is here: %v", err)
 			}
-			if got := n.retryUnfinished(t.Context()); got != left {
+			if got := n.replicas.retryUnfinished(t.Context()); got != left {
 				t.Errorf("it hangs still: %v, want %v", got, left)
 			}
 		}
-		if r, err := n.replica(1); r == nil || err != nil {
+		if r, err := n.replicas.get(1); r == nil || err != nil {
 			t.Fatalf("it no longer hangs, and is not here: %v", err)
 		}
 		stubborn.left = 1
-		if err := n.deleteReplica(t.Context(), 1, 0); err == nil || w.log(1).disks[p.id] == nil {
+		if err := n.replicas.deleteReplica(t.Context(), 1, 0); err == nil || w.log(1).disks[p.id] == nil {
 			t.Errorf("it hangs, and its state is deleted: %v", err)
 		}
-		if n.retryUnfinished(t.Context()); n.replicas[1] == nil {
+		if n.replicas.retryUnfinished(t.Context()); n.replicas.open[1] == nil {
 			t.Error("it was not deleted, no longer hangs, and is not here")
 		}
 	})
@@ -199,7 +199,7 @@ func TestShardThatWasNotDeletedIsTriedAgain(t *testing.T) {
 		for _, id := range w.order {
 			n := w.nodes[id].proc.node
 			hosts[id] = &stubbornGroups{groups: n.host, undeletable: true}
-			n.host = hosts[id]
+			n.replicas.node.host = hosts[id]
 		}
 		replicas := func(count uint32) {
 			t.Helper()
@@ -213,16 +213,16 @@ func TestShardThatWasNotDeletedIsTriedAgain(t *testing.T) {
 		replicas(2)
 		id := w.others(l.voters...)[0]
 		n := w.nodes[id].proc.node
-		if r, err := n.replica(1); r != nil || err == nil || n.placedHere(1) {
+		if r, err := n.replicas.get(1); r != nil || err == nil || n.replicas.placedHere(1) {
 			t.Fatalf("the replica is placed elsewhere and cannot be deleted: %v, %v", r != nil, err)
 		}
 		replicas(3)
-		if r, err := n.replica(1); r != nil || err == nil || !n.placedHere(1) {
+		if r, err := n.replicas.get(1); r != nil || err == nil || !n.replicas.placedHere(1) {
 			t.Fatalf("the shard is back, and what is left of it cannot be deleted: %v, %v", r != nil, err)
 		}
 		hosts[id].undeletable = false
 		w.settle()
-		if r, err := n.replica(1); r == nil || err != nil || !slices.Contains(l.voters, id) {
+		if r, err := n.replicas.get(1); r == nil || err != nil || !slices.Contains(l.voters, id) {
 			t.Errorf("it can be deleted now, and is not here: %v; the voters are %v", err, l.voters)
 		}
 	})

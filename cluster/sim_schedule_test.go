@@ -106,7 +106,7 @@ func (w *world) workOfShard() {
 }
 
 func (w *world) leaderRound(p *worldProc, shard uint32, what int) {
-	r, _ := p.node.replica(shard)
+	r, _ := p.node.replicas.get(shard)
 	if r == nil || p.replicas[shard] == nil || !p.replicas[shard].leads {
 		return
 	}
@@ -174,10 +174,10 @@ func (w *world) nodeRound(p *worldProc, what int) {
 	switch what {
 	case 0:
 		w.once(p, 0, "open", func(ctx context.Context) {
-			if p.current = p.current || p.node.catalogCurrent(ctx); p.current && !p.dead {
-				p.node.openPlaced(p.since)
+			if p.current = p.current || p.node.replicas.catalogCurrent(ctx); p.current && !p.dead {
+				p.node.replicas.openPlaced(p.since)
 			}
-			p.node.retryUnfinished(ctx)
+			p.node.replicas.retryUnfinished(ctx)
 			if !p.pinned && p.node.ClusterID() != "" {
 				// leadLoop does the same, so that a node that restarts knows its cluster.
 				p.pinned = p.node.catalog.group.Snapshot(ctx) == nil
@@ -185,7 +185,7 @@ func (w *world) nodeRound(p *worldProc, what int) {
 		})
 	case 1:
 		w.once(p, 0, "lose", func(ctx context.Context) {
-			lost := p.node.movedAway()
+			lost := p.node.replicas.movedAway()
 			slices.Sort(lost)
 			for _, id := range lost {
 				w.losing(ctx, p.node, id)

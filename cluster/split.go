@@ -72,7 +72,7 @@ func (r *replica) split(ctx context.Context, s *statev1.Split) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.node.cfg.RouteBudget)
 	defer cancel()
-	if child := r.node.awaitReplica(ctx, s.GetChild()); child != nil {
+	if child := r.set.awaitReplica(ctx, s.GetChild()); child != nil {
 		if g, ok := child.group.(*shard.Group); ok {
 			return g.LeadFirst(ctx)
 		}

@@ -61,67 +61,67 @@ func (r *replica) divide(state *diskstate.Machine) error {
 
 // seed makes this node's replica of the child. On the child that is its Raft state, and on the parent the clone.
 func (r *replica) seed(state *diskstate.Machine, s *statev1.Split) error {
-	n := r.node
+	set := r.set
 	if r.id == s.GetChild() {
-		stores, err := n.openStores(r.id)
+		stores, err := set.openStores(r.id)
 		if err != nil {
 			return err
 		}
 		return shard.Seed(shard.Stores{Logs: stores.Logs(), Stable: stores.Stable(), Snapshots: stores.Snapshots()}, s.GetIndex(), s.GetVoters())
 	}
 	failpoint.Hit("cluster/split-applied")
-	if err := n.cfg.AtSplit(r.ctx, "applied"); err != nil || !slices.Contains(s.GetVoters(), n.cfg.Self.GetId()) {
+	if err := set.node.cfg.AtSplit(r.ctx, "applied"); err != nil || !slices.Contains(s.GetVoters(), set.node.cfg.Self.GetId()) {
 		return err
 	}
 	if _, err := state.Shard().Checkpoint(); err != nil {
 		return err
 	}
-	n.births.creating.Lock()
-	defer n.births.creating.Unlock()
+	set.births.creating.Lock()
+	defer set.births.creating.Unlock()
 	// A replica that is there, or was, may have voted or acknowledged entries. A new one with the first state would not know.
-	if had, err := n.cfg.Store.HasHad(s.GetChild()); had || err != nil {
+	if had, err := set.node.cfg.Store.HasHad(s.GetChild()); had || err != nil {
 		return err
 	}
-	if err := state.CloneTo(n.cfg.Store.StateDir(s.GetChild())); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := state.CloneTo(set.node.cfg.Store.StateDir(s.GetChild())); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	failpoint.Hit("cluster/split-cloned")
-	if err := n.cfg.AtSplit(r.ctx, "cloned"); err != nil {
+	if err := set.node.cfg.AtSplit(r.ctx, "cloned"); err != nil {
 		return err
 	}
-	if _, err := n.openStores(s.GetChild()); err != nil {
+	if _, err := set.openStores(s.GetChild()); err != nil {
 		return err
 	}
 	failpoint.Hit("cluster/split-seeded")
-	if err := n.cfg.AtSplit(r.ctx, "seeded"); err != nil {
+	if err := set.node.cfg.AtSplit(r.ctx, "seeded"); err != nil {
 		return err
 	}
-	n.births.mu.Lock()
-	defer n.births.mu.Unlock()
-	n.births.unopened = append(n.births.unopened, s.GetChild())
-	n.births.wake.Set()
+	set.births.mu.Lock()
+	defer set.births.mu.Unlock()
+	set.births.unopened = append(set.births.unopened, s.GetChild())
+	set.births.wake.Set()
 	return nil
 }
 
 // birthLoop opens the children that were seeded here. It needs no catalog. While a split is announced, it also has the parent
 // write a checkpoint, so that little is left to write during the pause.
-func (n *Node) birthLoop(ctx context.Context) {
+func (set *replicaSet) birthLoop(ctx context.Context) {
 	var prepared uint32
 	for {
-		changed := n.catalog.changes.Changed()
-		if s := n.catalog.machine.Splitting(); s.GetChild() > prepared {
+		changed := set.node.catalog.changes.Changed()
+		if s := set.node.catalog.machine.Splitting(); s.GetChild() > prepared {
 			prepared = s.GetChild()
-			n.births.mu.Lock()
-			n.births.child, n.births.announced = prepared, time.Now()
-			n.births.mu.Unlock()
-			if r, _ := n.replica(s.GetParent()); r != nil {
+			set.births.mu.Lock()
+			set.births.child, set.births.announced = prepared, time.Now()
+			set.births.mu.Unlock()
+			if r, _ := set.get(s.GetParent()); r != nil {
 				_ = r.state.Checkpoint(ctx) // the split writes what is left, and reports a failure
 			}
 		}
 		select {
 		case <-changed:
-		case <-n.births.wake:
-			n.openSeeded()
+		case <-set.births.wake:
+			set.openSeeded()
 		case <-ctx.Done():
 			return
 		}
@@ -129,11 +129,11 @@ func (n *Node) birthLoop(ctx context.Context) {
 }
 
 // stuckSplit returns an alarm if a split has been under way for long, and otherwise "".
-func (n *Node) stuckSplit() string {
-	n.births.mu.Lock()
-	child, since := n.births.child, n.births.announced
-	n.births.mu.Unlock()
-	s := n.catalog.machine.Splitting()
+func (set *replicaSet) stuckSplit() string {
+	set.births.mu.Lock()
+	child, since := set.births.child, set.births.announced
+	set.births.mu.Unlock()
+	s := set.node.catalog.machine.Splitting()
 	if s == nil || s.GetChild() != child || time.Since(since) < seedPatience {
 		return ""
 	}
@@ -141,46 +141,46 @@ func (n *Node) stuckSplit() string {
 		"start the nodes that had shard %[1]d when it began, or if most of their disks are lost, see `spex recover --help`", s.GetParent(), s.GetChild(), time.Since(since).Round(time.Second))
 }
 
-func (n *Node) openSeeded() {
-	n.births.mu.Lock()
-	children := n.births.unopened
-	n.births.unopened = nil
-	n.births.mu.Unlock()
-	n.moving.Lock()
-	defer n.moving.Unlock()
+func (set *replicaSet) openSeeded() {
+	set.births.mu.Lock()
+	children := set.births.unopened
+	set.births.unopened = nil
+	set.births.mu.Unlock()
+	set.moving.Lock()
+	defer set.moving.Unlock()
 	for _, id := range children {
-		n.openReplica(id)
+		set.openReplica(id)
 	}
-	n.catalog.changes.Fire() // the catalog may have moved these children elsewhere long ago
+	set.node.catalog.changes.Fire() // the catalog may have moved these children elsewhere long ago
 }
 
 // openChild opens a shard that a split has made and that is placed here, unless it is better to wait until a replica on this node
 // seeds it. Otherwise the shard opens empty, and gets a copy. waited is for how long the node has known the shard.
-func (n *Node) openChild(id uint32, waited time.Duration) (waits bool) {
-	if r, refused := n.replica(id); r != nil || refused != nil {
+func (set *replicaSet) openChild(id uint32, waited time.Duration) (waits bool) {
+	if r, refused := set.get(id); r != nil || refused != nil {
 		return false
 	}
-	if waited < seedPatience && n.willSeed(id) {
+	if waited < seedPatience && set.willSeed(id) {
 		return true
 	}
-	n.moving.Lock()
-	defer n.moving.Unlock()
-	n.births.creating.Lock()
-	_, _ = n.openStores(id) // openReplica meets the error again
-	n.births.creating.Unlock()
-	n.openReplica(id)
+	set.moving.Lock()
+	defer set.moving.Unlock()
+	set.births.creating.Lock()
+	_, _ = set.openStores(id) // openReplica meets the error again
+	set.births.creating.Unlock()
+	set.openReplica(id)
 	return false
 }
 
 // willSeed reports whether a replica on this node has yet to reach the split that has made a shard.
-func (n *Node) willSeed(id uint32) bool {
-	s := n.catalog.machine.Origin(id)
-	if s == nil || !slices.Contains(s.GetVoters(), n.cfg.Self.GetId()) || !n.placedHere(s.GetParent()) {
+func (set *replicaSet) willSeed(id uint32) bool {
+	s := set.node.catalog.machine.Origin(id)
+	if s == nil || !slices.Contains(s.GetVoters(), set.node.cfg.Self.GetId()) || !set.placedHere(s.GetParent()) {
 		return false
 	}
-	parent, refused := n.replica(s.GetParent())
+	parent, refused := set.get(s.GetParent())
 	if parent == nil {
-		return refused == nil && n.willSeed(s.GetParent())
+		return refused == nil && set.willSeed(s.GetParent())
 	}
 	return parent.splitInto(id) == nil && parent.group.Status().Halted == nil
 }
@@ -188,13 +188,13 @@ func (n *Node) willSeed(id uint32) bool {
 // openUnfinished opens the child of the split that is under way if the parent here has passed the split by a copy, and so seeded
 // nothing. The child may need this vote. It must not open sooner, or it might be empty on all nodes. openUnfinished reports
 // whether a split is under way.
-func (n *Node) openUnfinished() (splitting bool) {
-	s := n.catalog.machine.Splitting()
+func (set *replicaSet) openUnfinished() (splitting bool) {
+	s := set.node.catalog.machine.Splitting()
 	if s == nil {
 		return false
 	}
-	if parent, _ := n.replica(s.GetParent()); parent != nil && slices.Contains(parent.splitInto(s.GetChild()).GetVoters(), n.cfg.Self.GetId()) {
-		n.openChild(s.GetChild(), seedPatience)
+	if parent, _ := set.get(s.GetParent()); parent != nil && slices.Contains(parent.splitInto(s.GetChild()).GetVoters(), set.node.cfg.Self.GetId()) {
+		set.openChild(s.GetChild(), seedPatience)
 	}
 	return true
 }

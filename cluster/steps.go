@@ -96,7 +96,7 @@ func (n *Node) routeSteps(ctx context.Context, id uint32, steps []*batch.Step, d
 	err := n.router.ToLeader(ctx, id, route.Writes, func(ctx context.Context, target string) (err error) {
 		if forwarded = target != n.cfg.Self.GetId(); forwarded {
 			err = n.forwardSteps(ctx, id, target, steps, done)
-		} else if r, refused := n.replica(id); r != nil {
+		} else if r, refused := n.replicas.get(id); r != nil {
 			err = r.serveSteps(ctx, steps, done)
 		} else {
 			err = route.NotHere(id, refused)

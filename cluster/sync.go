@@ -295,7 +295,7 @@ func (r *replica) installSpec(ctx context.Context, key fsm.SpecKey) error {
 	}
 	r.mu.Unlock()
 	if i == nil {
-		return r.node.unavailable("the node is stopping")
+		return unavailable("the node is stopping")
 	}
 	if first {
 		r.node.cfg.background.do(func() {
@@ -311,7 +311,7 @@ func (r *replica) installSpec(ctx context.Context, key fsm.SpecKey) error {
 	case <-i.done:
 		return i.err
 	case <-ctx.Done():
-		return r.node.unavailable("the specification %q is not installed on shard %d yet: the installation continues, try again", key.Name, r.id)
+		return unavailable("the specification %q is not installed on shard %d yet: the installation continues, try again", key.Name, r.id)
 	}
 }
 
@@ -331,7 +331,7 @@ func (r *replica) installSpecNow(ctx context.Context, key fsm.SpecKey) error {
 		}
 		content, m, ok := r.node.catalog.machine.ModelContent(key, 0)
 		if !ok {
-			return r.node.unavailable("the catalog has no model for version %d of %q", key.Version, key.Name)
+			return unavailable("the catalog has no model for version %d of %q", key.Version, key.Name)
 		}
 		table, err := fsm.FrontierTableOf(view.Definition)
 		if err != nil {

@@ -43,10 +43,9 @@ func (n *Node) Trouble() string { return n.leaderless.describe(time.Now()) }
 // Unopened returns which of its shards this node cannot open, for example because of a damaged file or a
 // full disk, and "" if there are none. The causes are left out, since health checks need no token.
 func (n *Node) Unopened() string {
-	n.mu.Lock()
-	ids := slices.Collect(maps.Keys(n.refused))
-	n.mu.Unlock()
-	if ids = slices.DeleteFunc(ids, func(id uint32) bool { return !n.placedHere(id) }); len(ids) == 0 {
+	_, refused := n.replicas.list()
+	ids := slices.Collect(maps.Keys(refused))
+	if ids = slices.DeleteFunc(ids, func(id uint32) bool { return !n.replicas.placedHere(id) }); len(ids) == 0 {
 		return ""
 	}
 	return "it cannot open " + survey.ListGroups(ids) + ": its log and `spex cluster status` say why"
