@@ -12,8 +12,8 @@ import (
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -114,5 +114,5 @@ func CheckCallers(c fsm.Cluster) error {
 	if c.FeatureLevel >= fsm.LevelCallers {
 		return nil
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "tokens need feature level %d, and the cluster has level %d: upgrade all nodes first", fsm.LevelCallers, c.FeatureLevel)
+	return feature.Refusal("tokens need", fsm.LevelCallers, c.FeatureLevel, feature.UpgradeAll)
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -22,7 +23,7 @@ const (
 )
 
 func needsRules(c fsm.Cluster, what string) error {
-	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "%s. That needs feature level %d, and the cluster has level %d: upgrade all nodes first", what, fsm.LevelRules, c.FeatureLevel)
+	return feature.Refusal(what+". That needs", fsm.LevelRules, c.FeatureLevel, feature.UpgradeAll)
 }
 
 // CheckClock refuses an instance with an event clock if the feature level of the cluster is too low.

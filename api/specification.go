@@ -29,19 +29,19 @@ func CheckFeatures(c fsm.Cluster, s *typesv1.Specification) error {
 	}
 	for _, r := range s.GetRules() {
 		if level := rules.Level(r); c.FeatureLevel < level {
-			return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-				"the rule %q of the specification %q needs feature level %d, and the cluster has level %d: upgrade all nodes first", r.GetName(), s.GetName(), level, c.FeatureLevel)
+			return feature.Refusal(fmt.Sprintf("the rule %q of the specification %q needs", r.GetName(), s.GetName()),
+				level, c.FeatureLevel, feature.UpgradeAll)
 		}
 	}
 	if c.FeatureLevel < feature.Causes && (len(s.GetParts()) > 0 || s.GetCauseTimeout() != nil) {
-		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-			"the specification %q uses parts or cause_timeout. They need feature level %d, and the cluster has level %d: upgrade all nodes first", s.GetName(), feature.Causes, c.FeatureLevel)
+		return feature.Refusal(fmt.Sprintf("the specification %q uses parts or cause_timeout. They need", s.GetName()),
+			feature.Causes, c.FeatureLevel, feature.UpgradeAll)
 	}
 	if Introduces(c) || s.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_UNSPECIFIED && s.GetErrorPolicy().GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 		return nil
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-		"the specification %q uses 'model: specification' or on_error.coverage_gap. They need feature level %d, and the cluster has level %d: upgrade all nodes first", s.GetName(), feature.Introduce, c.FeatureLevel)
+	return feature.Refusal(fmt.Sprintf("the specification %q uses 'model: specification' or on_error.coverage_gap. They need", s.GetName()),
+		feature.Introduce, c.FeatureLevel, feature.UpgradeAll)
 }
 
 // CheckKnown refuses a specification with fields, at any depth, that only a newer release knows. This

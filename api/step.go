@@ -10,7 +10,6 @@ import (
 	"github.com/spexio/spex/internal/observed"
 	"github.com/spexio/spex/internal/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -60,8 +59,8 @@ func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
 	if r.ToState != "" {
 		return nil
 	}
-	return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-		"the step %q names no state. That needs feature level %d, and the cluster has level %d: name the state, or upgrade all nodes first", r.Action, feature.Causes, c.FeatureLevel)
+	return feature.Refusal(fmt.Sprintf("the step %q names no state. That needs", r.Action),
+		feature.Causes, c.FeatureLevel, "name the state, or upgrade all nodes first")
 }
 
 // StepCommand returns the command for a Transition request. specs are the only specifications whose

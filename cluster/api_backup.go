@@ -124,8 +124,7 @@ func (n *Node) LastBackup() (at time.Time) {
 // checkBackupRole refuses the role backup while nodes of an earlier release may be there: they would halt at it.
 func checkBackupRole(c fsm.Cluster, grants []*typesv1.Grant) error {
 	if c.FeatureLevel < feature.BackupRole && slices.ContainsFunc(grants, func(g *typesv1.Grant) bool { return g.GetRole() == auth.Backup }) {
-		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-			"the role backup needs feature level %d, and the cluster has level %d: finish the upgrade first, or grant operator", feature.BackupRole, c.FeatureLevel)
+		return feature.Refusal("the role backup needs", feature.BackupRole, c.FeatureLevel, "finish the upgrade first, or grant operator")
 	}
 	return nil
 }

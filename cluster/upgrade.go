@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -77,8 +77,7 @@ func (c *catalog) needLevel(ctx context.Context, need uint32, call string) error
 		return err
 	}
 	if level := c.machine.Cluster().FeatureLevel; level < need {
-		return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-			"%s needs feature level %d, and the cluster has level %d: upgrade all nodes first, and see `spex cluster upgrade`", call, need, level)
+		return feature.Refusal(call+" needs", need, level, "upgrade all nodes first, and see `spex cluster upgrade`")
 	}
 	return nil
 }

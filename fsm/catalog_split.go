@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
@@ -109,7 +110,7 @@ func (c *Catalog) CheckShards(wanted uint32) *Error {
 func (c *Catalog) checkShards(wanted uint32) *Error {
 	switch has := max(c.shards, c.splitting.GetChild()); {
 	case c.featureLevel < LevelSplit:
-		return Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "splitting shards needs feature level %d, and the cluster has level %d: finish the upgrade first", LevelSplit, c.featureLevel)
+		return feature.Refusal("splitting shards needs", LevelSplit, c.featureLevel, "finish the upgrade first")
 	case wanted > ring.MaxShards:
 		return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d shards are too many: the limit is %d", wanted, ring.MaxShards)
 	case wanted < has:

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -143,8 +144,7 @@ func Restores(cmd *statev1.Command) bool {
 // Command returns the command of a step of a restore, and the group that applies it.
 func Command(cluster fsm.Cluster, req *spexv1.RestoreRequest) (group uint32, cmd *statev1.Command, err error) {
 	if cluster.FeatureLevel < fsm.LevelRestore {
-		return 0, nil, fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL,
-			"a restore needs feature level %d, and the cluster has level %d: upgrade all nodes first", fsm.LevelRestore, cluster.FeatureLevel)
+		return 0, nil, feature.Refusal("a restore needs", fsm.LevelRestore, cluster.FeatureLevel, feature.UpgradeAll)
 	}
 	invalid := func(format string, args ...any) error {
 		return fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, format, args...)

@@ -1,0 +1,15 @@
+package feature
+
+import (
+	"github.com/spexio/spex/fsm/refusal"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// UpgradeAll is the usual remedy in a Refusal.
+const UpgradeAll = "upgrade all nodes first"
+
+// Refusal returns the error of a request that needs a higher level than the cluster has. needs begins the sentence, as in
+// "a restore needs".
+func Refusal(needs string, level, has uint32, remedy string) *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "%s feature level %d, and the cluster has level %d: %s", needs, level, has, remedy)
+}
