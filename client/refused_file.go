@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/filelock"
 )
 
 // The files in Async.Dir for refused steps.
@@ -145,7 +146,7 @@ func appendLines(path string, size int64, lines []byte) error {
 // changeRefused calls change with the path of the file, while no other process changes it.
 func changeRefused(dir string, change func(path string) error) error {
 	for begun := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		lock, err := lockFile(filepath.Join(dir, refusedLock))
+		lock, err := filelock.Lock(filepath.Join(dir, refusedLock))
 		switch {
 		case err == nil:
 			left, _ := fs.Glob(os.DirFS(dir), "."+refusedName+".*.tmp") // of a crash while the file was replaced
@@ -153,7 +154,7 @@ func changeRefused(dir string, change func(path string) error) error {
 				_ = os.Remove(filepath.Join(dir, name))
 			}
 			return errors.Join(change(filepath.Join(dir, refusedName)), lock.Close())
-		case !errors.Is(err, errDirInUse):
+		case !errors.Is(err, filelock.ErrHeld):
 			return err
 		case time.Since(begun) > refusedPatience:
 			return fmt.Errorf("another process keeps %s locked", filepath.Join(dir, refusedLock))

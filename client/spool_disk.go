@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"slices"
 	"time"
+
+	"github.com/spexio/spex/internal/sys/filelock"
 )
 
 // spoolPause is how long the writer waits after a failed write.
@@ -49,7 +51,12 @@ func (l *spool) open() (entries []*spoolEntry, err error) {
 	if err := syncDir(filepath.Dir(l.dir)); err != nil {
 		return nil, err
 	}
-	if l.lock, err = lockFile(filepath.Join(l.dir, "lock")); err != nil {
+	switch l.lock, err = filelock.Lock(filepath.Join(l.dir, "lock")); {
+	case errors.Is(err, filelock.ErrHeld):
+		return nil, errDirInUse
+	case errors.Is(err, filelock.ErrUnsupported): // two processes in one directory would send every call twice
+		return nil, fmt.Errorf("%w: leave Async.Dir empty", err)
+	case err != nil:
 		return nil, err
 	}
 	defer func() {

@@ -1,6 +1,6 @@
 //go:build darwin || dragonfly || freebsd || linux || netbsd || openbsd
 
-package client
+package filelock
 
 import (
 	"errors"
@@ -18,18 +18,10 @@ func lockFile(path string) (io.Closer, error) {
 	}
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		err = errDirInUse
+		err = ErrHeld
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
-}
-
-// keepOwner gives a replaced file back to its owner, who must still write it after root has.
-func keepOwner(path string, old os.FileInfo) error {
-	if st, ok := old.Sys().(*syscall.Stat_t); ok && int(st.Uid) != os.Geteuid() {
-		return os.Lchown(path, int(st.Uid), int(st.Gid))
-	}
-	return nil
 }

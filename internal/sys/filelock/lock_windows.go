@@ -1,4 +1,4 @@
-package client
+package filelock
 
 import (
 	"errors"
@@ -18,13 +18,10 @@ func lockFile(path string) (io.Closer, error) {
 	}
 	h, err := syscall.CreateFile(name, syscall.GENERIC_READ|syscall.GENERIC_WRITE, 0, nil, syscall.OPEN_ALWAYS, syscall.FILE_ATTRIBUTE_NORMAL, 0)
 	if errors.Is(err, sharingViolation) {
-		return nil, errDirInUse
+		return nil, ErrHeld
 	}
 	if err != nil {
 		return nil, err
 	}
 	return os.NewFile(uintptr(h), path), nil
 }
-
-// keepOwner has nothing to do on this system.
-func keepOwner(string, os.FileInfo) error { return nil }
