@@ -15,6 +15,8 @@ const (
 	// DefaultMaxDirBytes is the maximum size of the files in Async.Dir, enough for about 500,000
 	// steps.
 	DefaultMaxDirBytes = 64 << 20
+	// MinDirBytes is the smallest Async.MaxDirBytes.
+	MinDirBytes = 1 << 20
 )
 
 // ErrFull is returned by InitAsync and TransitionAsync when there is no room for the call. Without

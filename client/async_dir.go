@@ -18,7 +18,10 @@ func (q *asyncQueue) open(logger *slog.Logger, loaded func(continues bool)) erro
 	if q.opts.Dir == "" {
 		return nil
 	}
-	s, entries, err := openSpool(q.opts.Dir, q.opts.MaxDirBytes, logger)
+	if q.opts.MaxDirBytes < MinDirBytes {
+		return fmt.Errorf("client: Async.MaxDirBytes is %d: give at least %d", q.opts.MaxDirBytes, MinDirBytes)
+	}
+	s, entries, err := openSpool(spoolNeeds{Dir: q.opts.Dir, MaxBytes: q.opts.MaxDirBytes, Logger: logger, Full: ErrFull, Closed: ErrClosed})
 	if err != nil {
 		return err
 	}

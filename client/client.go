@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spexio/spex/internal/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -90,7 +91,7 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 	c.links = callLinks{c: c, byAddress: map[string]*linkSlot{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.stepper = stepper{handler: opts.Handler, timeout: opts.Timeout, exchange: c.exchangeStep, beforePoll: c.pauseForVerdict}
-	c.home = home{c: c, changed: make(chan struct{}, 1)}
+	c.home = home{c: c, changed: signal.NewWake()}
 	c.async = newAsyncQueue(c.ctx, opts.Async, opts.Handler, c, alarm)
 	if err := c.async.open(opts.Logger, c.home.open); err != nil {
 		c.cancel()

@@ -19,6 +19,7 @@ import (
 
 	"github.com/spexio/spex/internal/atomicfile"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -40,7 +41,7 @@ type home struct {
 	// id is that of the cluster, nil until the client has used one.
 	id atomic.Pointer[string]
 	// changed wakes the goroutine that saves id: no step waits for the disk.
-	changed chan struct{}
+	changed signal.Wake
 }
 
 // admission is the last result of home.check for an endpoint.
@@ -114,7 +115,7 @@ func (h *home) save() {
 // noteUsed records that some cluster has stored a step.
 func (h *home) noteUsed() {
 	if h.id.Load() == nil && h.id.CompareAndSwap(nil, new(unnamedCluster)) {
-		signal(h.changed)
+		h.changed.Set()
 	}
 }
 
@@ -176,7 +177,7 @@ func (h *home) check(ctx context.Context, ep *endpoint, applying bool) error {
 			h.leave()
 		}
 		h.id.Store(&theirs)
-		signal(h.changed)
+		h.changed.Set()
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func ReadRefused(dir string) (Refused, error) {
 
 // checkAsyncDir returns an error unless a program has used dir as its Async.Dir.
 func checkAsyncDir(dir string) error {
-	_, err := os.Stat(filepath.Join(dir, "lock"))
+	_, err := os.Stat(filepath.Join(dir, spoolLockName))
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%s is not a directory of waiting steps: give the Async.Dir of the program", dir)
 	}

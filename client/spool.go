@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/spexio/spex/internal/signal"
 )
 
 // Times and sizes of the spool.
@@ -20,9 +22,17 @@ const (
 	// spoolHurry is the number of waiting bytes at which the spool writes at once, before
 	// spoolWriteAfter has passed.
 	spoolHurry = 1 << 20
-	// MinDirBytes is the smallest Async.MaxDirBytes.
-	MinDirBytes = 1 << 20
 )
+
+// spoolNeeds is all that a spool needs of its client.
+type spoolNeeds struct {
+	// Dir is the directory. MaxBytes bounds the size of its files, and must be at least 1 MiB.
+	Dir      string
+	MaxBytes int64
+	Logger   *slog.Logger
+	// Full and Closed are the errors for data that the spool has no room for, and that comes after its end.
+	Full, Closed error
+}
 
 // errDirInUse means that another process, or another client of this process, uses the
 // directory.
@@ -50,9 +60,11 @@ type spool struct {
 	max    int64
 	logger *slog.Logger
 	lock   io.Closer
+	// errFull and errClosed are the errors of the client.
+	errFull, errClosed error
 	// wake tells the writer that there is something to write, hurry that there is much, and
 	// stop that the writer must end.
-	wake, hurry chan struct{}
+	wake, hurry signal.Wake
 	stop        chan struct{}
 	writer      sync.WaitGroup
 
@@ -84,15 +96,15 @@ type spoolStats struct {
 }
 
 // openSpool creates a directory if there is none, locks it for this process, and returns the
-// entries in it that are not done, oldest first. max bounds the size of its files in bytes.
-func openSpool(dir string, max int64, logger *slog.Logger) (*spool, []*spoolEntry, error) {
-	if max < MinDirBytes {
-		return nil, nil, fmt.Errorf("client: Async.MaxDirBytes is %d: give at least %d", max, MinDirBytes)
+// entries in it that are not done, oldest first.
+func openSpool(n spoolNeeds) (*spool, []*spoolEntry, error) {
+	l := &spool{
+		dir: n.Dir, max: n.MaxBytes, logger: n.Logger, errFull: n.Full, errClosed: n.Closed,
+		wake: signal.NewWake(), hurry: signal.NewWake(), stop: make(chan struct{}),
 	}
-	l := &spool{dir: dir, max: max, logger: logger, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), stop: make(chan struct{})}
 	entries, err := l.open()
 	if err != nil {
-		return nil, nil, fmt.Errorf("client: the directory of asynchronous calls, %s: %w", dir, err)
+		return nil, nil, fmt.Errorf("client: the directory of asynchronous calls, %s: %w", l.dir, err)
 	}
 	l.writer.Go(l.run)
 	return l, entries, nil
@@ -104,11 +116,11 @@ func (l *spool) add(data []byte) (*spoolEntry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
-		return nil, ErrClosed
+		return nil, l.errClosed
 	}
 	// Each entry also needs room for its mark, and rewriting an old file needs room for a new file.
 	if l.fileBytes+l.queuedBytes+e.size+int64(l.waiting+1+len(l.marks))*spoolMark > l.max-l.fileLimit() {
-		return nil, ErrFull
+		return nil, l.errFull
 	}
 	l.last++
 	e.seq = l.last
@@ -120,9 +132,9 @@ func (l *spool) add(data []byte) (*spoolEntry, error) {
 		l.unwritten = notDone(l.unwritten) // the writer hangs at the disk, and does not remove the entries that are done
 	}
 	l.unwritten = append(l.unwritten, e)
-	signal(l.wake)
+	l.wake.Set()
 	if l.queuedBytes >= spoolHurry {
-		signal(l.hurry)
+		l.hurry.Set()
 	}
 	return e, nil
 }
@@ -156,7 +168,7 @@ func (l *spool) done(e *spoolEntry) {
 	}
 	e.file.waiting--
 	l.marks = append(l.marks, e.seq)
-	signal(l.wake)
+	l.wake.Set()
 }
 
 // stats returns the size of the spool's contents.
@@ -189,13 +201,4 @@ func (l *spool) close() (lost []*spoolEntry, err error) {
 		err = fmt.Errorf("client: close the directory of asynchronous calls, %s: %w", l.dir, err)
 	}
 	return lost, err
-}
-
-// signal wakes the goroutine that waits for ch. If none waits, the next goroutine that waits for ch
-// continues at once.
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
 }

@@ -6,15 +6,18 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/atomicfile"
 	"github.com/spexio/spex/internal/sys/filelock"
 )
 
 // spoolPause is how long the writer waits after a failed write.
 const spoolPause = time.Second
+
+// spoolLockName is the file that a spool locks. It stays, and so marks a directory that a spool has used.
+const spoolLockName = "lock"
 
 // spoolFile is one file of records. An entry belongs to the newest of the files that have it.
 type spoolFile struct {
@@ -48,10 +51,10 @@ func (l *spool) open() (entries []*spoolEntry, err error) {
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return nil, err
 	}
-	if err := syncDir(filepath.Dir(l.dir)); err != nil {
+	if err := atomicfile.SyncDir(filepath.Dir(l.dir)); err != nil {
 		return nil, err
 	}
-	switch l.lock, err = filelock.Lock(filepath.Join(l.dir, "lock")); {
+	switch l.lock, err = filelock.Lock(filepath.Join(l.dir, spoolLockName)); {
 	case errors.Is(err, filelock.ErrHeld):
 		return nil, errDirInUse
 	case errors.Is(err, filelock.ErrUnsupported): // two processes in one directory would send every call twice
@@ -318,7 +321,7 @@ func (l *spool) sync() error {
 		}
 	}
 	if d.newName {
-		if err := syncDir(l.dir); err != nil {
+		if err := atomicfile.SyncDir(l.dir); err != nil {
 			return err
 		}
 	}
@@ -359,18 +362,6 @@ func (l *spool) clean() error {
 		l.grow(oldest, -oldest.size)
 	}
 	return nil
-}
-
-// syncDir makes new names in a directory durable. Windows does this itself.
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // close closes the newest file, if it is open.

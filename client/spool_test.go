@@ -15,9 +15,17 @@ import (
 	"pgregory.net/rapid"
 )
 
+const minDirBytes = 1 << 20
+
+var errFull, errClosed = errors.New("full"), errors.New("closed")
+
+func needs(dir string, max int64) spoolNeeds {
+	return spoolNeeds{Dir: dir, MaxBytes: max, Logger: slog.New(slog.DiscardHandler), Full: errFull, Closed: errClosed}
+}
+
 func reopenSpool(t testing.TB, dir string, max int64) (*spool, []string, []*spoolEntry) {
 	t.Helper()
-	l, entries, err := openSpool(dir, max, slog.New(slog.DiscardHandler))
+	l, entries, err := openSpool(needs(dir, max))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +76,7 @@ func spoolFiles(t testing.TB, dir string) []string {
 func TestSpoolReopen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "a", "b")
-		l, _, _ := reopenSpool(t, dir, MinDirBytes)
+		l, _, _ := reopenSpool(t, dir, minDirBytes)
 		l.done(addEntry(t, l, "answered at once"))
 		time.Sleep(2 * spoolWriteAfter)
 		synctest.Wait()
@@ -87,24 +95,27 @@ func TestSpoolReopen(t *testing.T) {
 		}
 		time.Sleep(2 * spoolWriteAfter)
 		synctest.Wait()
-		if _, _, err := openSpool(dir, MinDirBytes, slog.Default()); !errors.Is(err, errDirInUse) {
+		if _, _, err := openSpool(needs(dir, minDirBytes)); !errors.Is(err, errDirInUse) {
 			t.Errorf("opened twice: %v", err)
 		}
-		killed, got, _ := reopenSpool(t, copyDir(t, dir), MinDirBytes)
+		killed, got, _ := reopenSpool(t, copyDir(t, dir), minDirBytes)
 		if want := []string{"0", "2", "3", "4"}; !slices.Equal(got, want) {
 			t.Errorf("after a kill: %q", got)
 		}
 		closeSpool(t, killed)
 		addEntry(t, l, "5")
 		closeSpool(t, l)
-		l, got, list = reopenSpool(t, dir, MinDirBytes)
+		if _, err := l.add([]byte("late")); !errors.Is(err, errClosed) {
+			t.Errorf("added after the close: %v", err)
+		}
+		l, got, list = reopenSpool(t, dir, minDirBytes)
 		if want := []string{"0", "2", "3", "4", "5"}; !slices.Equal(got, want) {
 			t.Errorf("after a close: %q", got)
 		}
 		addEntry(t, l, "6")
 		l.done(list[0])
 		closeSpool(t, l)
-		l, got, list = reopenSpool(t, dir, MinDirBytes)
+		l, got, list = reopenSpool(t, dir, minDirBytes)
 		if want := []string{"2", "3", "4", "5", "6"}; !slices.Equal(got, want) {
 			t.Errorf("after the next: %q", got)
 		}
@@ -135,7 +146,7 @@ func TestSpoolTornEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			if n < len(spoolMagic) && len(rest) > 0 {
-				if _, _, err := openSpool(dir, MinDirBytes, slog.New(slog.DiscardHandler)); err == nil {
+				if _, _, err := openSpool(needs(dir, minDirBytes)); err == nil {
 					t.Errorf("%d bytes and %v are not a spool file, and were read as one", n, rest)
 				}
 				continue
@@ -146,13 +157,13 @@ func TestSpoolTornEnd(t *testing.T) {
 					whole++
 				}
 			}
-			l, got, _ := reopenSpool(t, dir, MinDirBytes)
+			l, got, _ := reopenSpool(t, dir, minDirBytes)
 			if len(got) != whole {
 				t.Errorf("%d bytes and %v: got %q, want %d", n, rest, got, whole)
 			}
 			addEntry(t, l, "next")
 			closeSpool(t, l)
-			l, got, _ = reopenSpool(t, dir, MinDirBytes)
+			l, got, _ = reopenSpool(t, dir, minDirBytes)
 			if len(got) != whole+1 || got[whole] != "next" {
 				t.Errorf("%d bytes and %v, and one more: got %q", n, rest, got)
 			}
@@ -166,7 +177,7 @@ func TestSpoolTornEnd(t *testing.T) {
 func TestSpoolBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		l, _, _ := reopenSpool(t, dir, MinDirBytes)
+		l, _, _ := reopenSpool(t, dir, minDirBytes)
 		stuck := addEntry(t, l, "stuck")
 		text := bytes.Repeat([]byte("x"), 1000)
 		var most int64
@@ -174,7 +185,7 @@ func TestSpoolBound(t *testing.T) {
 			var list []*spoolEntry
 			for {
 				e, err := l.add(slices.Clone(text))
-				if errors.Is(err, ErrFull) {
+				if errors.Is(err, errFull) {
 					break
 				}
 				if err != nil {
@@ -195,11 +206,11 @@ func TestSpoolBound(t *testing.T) {
 			time.Sleep(10 * spoolWriteAfter)
 			synctest.Wait()
 		}
-		if most > MinDirBytes || most < MinDirBytes/2 {
+		if most > minDirBytes || most < minDirBytes/2 {
 			t.Errorf("the directory had %d bytes", most)
 		}
 		closeSpool(t, l)
-		l, got, list := reopenSpool(t, dir, MinDirBytes)
+		l, got, list := reopenSpool(t, dir, minDirBytes)
 		if len(got) != 1 || got[0] != string("stuck") || list[0].seq != stuck.seq {
 			t.Errorf("got %d entries", len(got))
 		}
@@ -212,7 +223,7 @@ func TestSpoolBound(t *testing.T) {
 func TestSpoolOnADiskThatRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "spool")
-		l, _, _ := reopenSpool(t, dir, MinDirBytes)
+		l, _, _ := reopenSpool(t, dir, minDirBytes)
 		if err := os.RemoveAll(dir); err != nil {
 			t.Fatal(err)
 		}
@@ -233,7 +244,7 @@ func TestSpoolOnADiskThatRefuses(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 		closeSpool(t, l)
-		l, got, _ := reopenSpool(t, dir, MinDirBytes)
+		l, got, _ := reopenSpool(t, dir, minDirBytes)
 		if !slices.Equal(got, []string{"1"}) {
 			t.Errorf("got %q", got)
 		}
@@ -255,8 +266,7 @@ func TestSpoolAnyOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n++
 		dir := filepath.Join(base, fmt.Sprint(n))
-		discard := slog.New(slog.DiscardHandler)
-		l, _, err := openSpool(dir, MinDirBytes, discard)
+		l, _, err := openSpool(needs(dir, minDirBytes))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -266,7 +276,7 @@ func TestSpoolAnyOrder(t *testing.T) {
 			"add": func(t *rapid.T) {
 				for range rapid.IntRange(1, 200).Draw(t, "how many") {
 					e, err := l.add(fmt.Appendf(nil, "%d%s", next, bytes.Repeat([]byte(" "), next%7*500)))
-					if errors.Is(err, ErrFull) {
+					if errors.Is(err, errFull) {
 						break
 					}
 					next++
@@ -295,7 +305,7 @@ func TestSpoolAnyOrder(t *testing.T) {
 				if lost, err := l.close(); err != nil || len(lost) > 0 {
 					t.Fatal(err, len(lost))
 				}
-				if l, model, err = openSpool(dir, MinDirBytes, discard); err != nil {
+				if l, model, err = openSpool(needs(dir, minDirBytes)); err != nil {
 					t.Fatal(err)
 				}
 				for i, e := range model {
