@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/client/internal/spool"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -21,7 +22,7 @@ func (q *asyncQueue) open(logger *slog.Logger, loaded func(continues bool)) erro
 	if q.opts.MaxDirBytes < MinDirBytes {
 		return fmt.Errorf("client: Async.MaxDirBytes is %d: give at least %d", q.opts.MaxDirBytes, MinDirBytes)
 	}
-	s, entries, err := openSpool(spoolNeeds{Dir: q.opts.Dir, MaxBytes: q.opts.MaxDirBytes, Logger: logger, Full: ErrFull, Closed: ErrClosed})
+	s, entries, err := spool.Open(spool.Needs{Dir: q.opts.Dir, MaxBytes: q.opts.MaxDirBytes, Logger: logger, Full: ErrFull, Closed: ErrClosed})
 	if err != nil {
 		return err
 	}
@@ -32,10 +33,10 @@ func (q *asyncQueue) open(logger *slog.Logger, loaded func(continues bool)) erro
 	var first []*asyncChain
 	continues := false
 	for _, e := range entries {
-		sc, err := decodeCall(e.data)
+		sc, err := decodeCall(e.Data)
 		if err != nil {
 			logger.Error("the client cannot read a stored asynchronous call and skips it", "dir", q.opts.Dir, "error", err)
-			s.done(e)
+			s.Done(e)
 			continue
 		}
 		continues = continues || sc.pinned || sc.step != nil && q.chains[sc.key()] == nil
@@ -106,7 +107,7 @@ func (c *asyncCall) whole() stepCall {
 	if c.entry == nil {
 		return *c.call
 	}
-	sc, _ := decodeCall(c.entry.data) // add has encoded the call, or open has decoded it
+	sc, _ := decodeCall(c.entry.Data) // add has encoded the call, or open has decoded it
 	return sc
 }
 
@@ -115,7 +116,7 @@ func (q *asyncQueue) keepRefused(chain *asyncChain, why *Error) error {
 	if q.refused == nil {
 		return nil
 	}
-	line := refusedLine{Time: time.Now().UTC(), ID: chain.key.id, Reason: why.Reason.String(), Message: why.Message, Call: chain.first.entry.data}
+	line := refusedLine{Time: time.Now().UTC(), ID: chain.key.id, Reason: why.Reason.String(), Message: why.Message, Call: chain.first.entry.Data}
 	if err := q.refused.add(line); err != nil {
 		return fmt.Errorf("client: a refused step cannot be written to its file: %w", err)
 	}

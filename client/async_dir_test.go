@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/client/internal/spool"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -25,7 +26,7 @@ func TestStoredCall(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := (&asyncCall{entry: &spoolEntry{data: b}}).whole()
+		got := (&asyncCall{entry: &spool.Entry{Data: b}}).whole()
 		if got.key() != (instanceKey{"shop", "o1"}) || !proto.Equal(got.request(), c.request()) || got.wait != c.wait || got.pinned != c.pinned {
 			t.Errorf("stored %+v, got %+v", c, got)
 		}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/client/internal/spool"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -42,7 +43,7 @@ type asyncQueue struct {
 	ctx context.Context
 	// room has one element for each call without an answer, when there is no spool.
 	room    chan struct{}
-	spool   *spool       // nil without a directory
+	spool   *spool.Spool // nil without a directory
 	refused *refusedFile // nil without a directory
 	outage  outage
 
@@ -74,7 +75,7 @@ type asyncCall struct {
 	seq uint64
 	// A queue with a directory has the call in entry, where it needs less memory.
 	call  *stepCall
-	entry *spoolEntry
+	entry *spool.Entry
 	// next is the call behind this one. The mutex of the queue guards it.
 	next *asyncCall
 }
@@ -146,7 +147,7 @@ func (q *asyncQueue) take(ctx context.Context, sc stepCall) (_ *asyncChain, err 
 	case q.spool == nil:
 		call.call = new(sc)
 	default:
-		if call.entry, err = q.spool.add(data); err != nil {
+		if call.entry, err = q.spool.Add(data); err != nil {
 			return nil, q.notTakenLocked(sc, err)
 		}
 	}
@@ -204,7 +205,7 @@ func (q *asyncQueue) doneLocked(call *asyncCall, stored bool) {
 		q.count.Failed++
 	}
 	if call.entry != nil {
-		q.spool.done(call.entry)
+		q.spool.Done(call.entry)
 	} else {
 		<-q.room
 	}
@@ -277,7 +278,7 @@ func (q *asyncQueue) stats() AsyncStats {
 		s.WaitingFor = q.waiting.why.Error()
 	}
 	if q.spool != nil {
-		d := q.spool.stats()
+		d := q.spool.Stats()
 		s.OnDisk, s.DirBytes = d.Written, d.Bytes
 	}
 	return s
@@ -304,7 +305,7 @@ func (q *asyncQueue) close() error {
 		}
 		return nil
 	}
-	lost, err := q.spool.close()
+	lost, err := q.spool.Close()
 	for _, e := range lost {
 		q.lose(&asyncCall{entry: e, seq: math.MaxUint64}, true) // no flush may take it for done
 	}

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/spexio/spex/client/internal/spool"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -71,7 +72,7 @@ func ReadRefused(dir string) (Refused, error) {
 
 // checkAsyncDir returns an error unless a program has used dir as its Async.Dir.
 func checkAsyncDir(dir string) error {
-	_, err := os.Stat(filepath.Join(dir, spoolLockName))
+	_, err := os.Stat(filepath.Join(dir, spool.LockName))
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%s is not a directory of waiting steps: give the Async.Dir of the program", dir)
 	}

@@ -26,6 +26,8 @@ const (
 // refusedPatience is how long a process waits while another one changes the file.
 const refusedPatience = 10 * time.Second
 
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
 // refusedLine is a line of the file: a step, or the number of steps that had to make room.
 type refusedLine struct {
 	Time time.Time `json:"time,omitzero"`

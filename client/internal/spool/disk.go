@@ -1,4 +1,4 @@
-package client
+package spool
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ import (
 // spoolPause is how long the writer waits after a failed write.
 const spoolPause = time.Second
 
-// spoolLockName is the file that a spool locks. It stays, and so marks a directory that a spool has used.
-const spoolLockName = "lock"
+// LockName is the file that a spool locks. It stays, and so marks a directory that a spool has used.
+const LockName = "lock"
 
 // spoolFile is one file of records. An entry belongs to the newest of the files that have it.
 type spoolFile struct {
@@ -26,8 +26,8 @@ type spoolFile struct {
 	f      *os.File // nil for a file that is only read
 	size   int64
 	// entries has the entries that were written to the file, in order. waiting is how many of
-	// them belong to this file and are not done; spool.mu guards it.
-	entries []*spoolEntry
+	// them belong to this file and are not done; Spool.mu guards it.
+	entries []*Entry
 	waiting int
 }
 
@@ -44,17 +44,17 @@ type spoolDisk struct {
 }
 
 // fileLimit returns the maximum size of a file.
-func (l *spool) fileLimit() int64 { return min(max(l.max/16, 64<<10), 4<<20) }
+func (l *Spool) fileLimit() int64 { return min(max(l.max/16, 64<<10), 4<<20) }
 
 // open locks the directory and returns the entries in it that are not done.
-func (l *spool) open() (entries []*spoolEntry, err error) {
+func (l *Spool) open() (entries []*Entry, err error) {
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return nil, err
 	}
 	if err := atomicfile.SyncDir(filepath.Dir(l.dir)); err != nil {
 		return nil, err
 	}
-	switch l.lock, err = filelock.Lock(filepath.Join(l.dir, spoolLockName)); {
+	switch l.lock, err = filelock.Lock(filepath.Join(l.dir, LockName)); {
 	case errors.Is(err, filelock.ErrHeld):
 		return nil, errDirInUse
 	case errors.Is(err, filelock.ErrUnsupported): // two processes in one directory would send every call twice
@@ -71,7 +71,7 @@ func (l *spool) open() (entries []*spoolEntry, err error) {
 	if err != nil {
 		return nil, err
 	}
-	all, done := map[uint64]*spoolEntry{}, map[uint64]bool{}
+	all, done := map[uint64]*Entry{}, map[uint64]bool{}
 	for _, path := range names {
 		f := &spoolFile{path: path}
 		if _, err := fmt.Sscanf(filepath.Base(path), "%d.spool", &f.number); err != nil || f.name() != filepath.Base(path) {
@@ -94,7 +94,7 @@ func (l *spool) open() (entries []*spoolEntry, err error) {
 		}
 	}
 	l.waiting = len(entries)
-	slices.SortFunc(entries, func(a, b *spoolEntry) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.seq, b.seq) })
 	l.disk.syncedAt = time.Now()
 	return entries, l.clean()
 }
@@ -102,7 +102,7 @@ func (l *spool) open() (entries []*spoolEntry, err error) {
 func (f *spoolFile) name() string { return fmt.Sprintf("%08d.spool", f.number) }
 
 // read adds the records of a file to the maps all (entries) and done (marks).
-func (l *spool) read(f *spoolFile, all map[uint64]*spoolEntry, done map[uint64]bool) error {
+func (l *Spool) read(f *spoolFile, all map[uint64]*Entry, done map[uint64]bool) error {
 	b, err := os.ReadFile(f.path)
 	if err != nil {
 		return err
@@ -123,14 +123,14 @@ func (l *spool) read(f *spoolFile, all map[uint64]*spoolEntry, done map[uint64]b
 			continue
 		}
 		if e := all[r.seq]; e == nil || e.file.number < f.number {
-			all[r.seq] = &spoolEntry{data: slices.Clone(r.data), seq: r.seq, size: spoolMark + int64(len(r.data)), file: f}
+			all[r.seq] = &Entry{Data: slices.Clone(r.data), seq: r.seq, size: spoolMark + int64(len(r.data)), file: f}
 		}
 	}
 	return nil
 }
 
 // run writes entries and marks to the disk until stop is closed.
-func (l *spool) run() {
+func (l *Spool) run() {
 	for {
 		select {
 		case <-l.wake:
@@ -161,14 +161,14 @@ func (l *spool) run() {
 }
 
 // pending reports whether there is something to write.
-func (l *spool) pending() bool {
+func (l *Spool) pending() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.unwritten) > 0 || len(l.marks) > 0
 }
 
 // write writes marks, and entries that are not done, up to the size of a file.
-func (l *spool) write() error {
+func (l *Spool) write() error {
 	batch, moved, marks, records := l.collectWrites()
 	var buf []byte
 	for _, r := range records {
@@ -189,7 +189,7 @@ func (l *spool) write() error {
 // collectWrites removes and returns what the writer must write now: entries and marks. moved is how
 // many entries at the start of batch are already in the oldest file: the writer moves them to a
 // newer one.
-func (l *spool) collectWrites() (batch []*spoolEntry, moved int, marks []uint64, records []spoolRecord) {
+func (l *Spool) collectWrites() (batch []*Entry, moved int, marks []uint64, records []spoolRecord) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting > 0 { // if no entry waits, clean removes all files, and no marks are needed
@@ -200,9 +200,9 @@ func (l *spool) collectWrites() (batch []*spoolEntry, moved int, marks []uint64,
 		records = append(records, spoolRecord{kind: spoolDone, seq: seq})
 	}
 	bytes, n := int64(0), 0
-	add := func(e *spoolEntry) {
+	add := func(e *Entry) {
 		if !e.done {
-			batch, records = append(batch, e), append(records, spoolRecord{kind: spoolAdd, seq: e.seq, data: e.data})
+			batch, records = append(batch, e), append(records, spoolRecord{kind: spoolAdd, seq: e.seq, data: e.Data})
 			bytes += e.size
 		}
 	}
@@ -220,7 +220,7 @@ func (l *spool) collectWrites() (batch []*spoolEntry, moved int, marks []uint64,
 }
 
 // written records that the writer has written the entries of batch to a file.
-func (l *spool) written(batch []*spoolEntry, to *spoolFile) {
+func (l *Spool) written(batch []*Entry, to *spoolFile) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range batch {
@@ -243,16 +243,16 @@ func (l *spool) written(batch []*spoolEntry, to *spoolFile) {
 // oldLocked returns the entries of the oldest file that must be written again, when the files
 // are large and few of their entries wait. Without this, one instance that cannot be sent would
 // fill the directory with entries that are done.
-func (l *spool) oldLocked() []*spoolEntry {
+func (l *Spool) oldLocked() []*Entry {
 	if len(l.disk.files) < 2 || l.fileBytes < l.max/2 || l.waitingBytes > l.fileBytes/2 {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(l.disk.files[0].entries), func(e *spoolEntry) bool { return e.file != l.disk.files[0] })
+	return slices.DeleteFunc(slices.Clone(l.disk.files[0].entries), func(e *Entry) bool { return e.file != l.disk.files[0] })
 }
 
 // append writes to the newest file, or to a new one. If a write fails, the next write overwrites
 // the bytes that the failed one left.
-func (l *spool) append(buf []byte) (*spoolFile, error) {
+func (l *Spool) append(buf []byte) (*spoolFile, error) {
 	if len(buf) == 0 {
 		return nil, nil
 	}
@@ -275,7 +275,7 @@ func (l *spool) append(buf []byte) (*spoolFile, error) {
 	return to, nil
 }
 
-func (l *spool) grow(f *spoolFile, by int64) {
+func (l *Spool) grow(f *spoolFile, by int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f.size += by
@@ -283,7 +283,7 @@ func (l *spool) grow(f *spoolFile, by int64) {
 }
 
 // createFile creates a new file, which becomes the newest.
-func (l *spool) createFile() (*spoolFile, error) {
+func (l *Spool) createFile() (*spoolFile, error) {
 	d := &l.disk
 	if err := l.sync(); err != nil { // the previous file must be complete on the disk first
 		return nil, err
@@ -310,7 +310,7 @@ func (l *spool) createFile() (*spoolFile, error) {
 }
 
 // sync makes everything that was written durable.
-func (l *spool) sync() error {
+func (l *Spool) sync() error {
 	d := &l.disk
 	if !d.dirty {
 		return nil
@@ -331,7 +331,7 @@ func (l *spool) sync() error {
 
 // clean removes the oldest files as long as none of their entries wait. It removes the newest
 // file only when no entry in any file waits.
-func (l *spool) clean() error {
+func (l *Spool) clean() error {
 	d := &l.disk
 	for len(d.files) > 0 {
 		oldest := d.files[0]

@@ -1,4 +1,5 @@
-package client
+// Package spool keeps the calls that wait for an answer in a directory, across restarts and crashes of the program.
+package spool
 
 import (
 	"errors"
@@ -24,8 +25,8 @@ const (
 	spoolHurry = 1 << 20
 )
 
-// spoolNeeds is all that a spool needs of its client.
-type spoolNeeds struct {
+// Needs is all that a spool needs of its client.
+type Needs struct {
 	// Dir is the directory. MaxBytes bounds the size of its files, and must be at least 1 MiB.
 	Dir      string
 	MaxBytes int64
@@ -38,10 +39,10 @@ type spoolNeeds struct {
 // directory.
 var errDirInUse = errors.New("another client uses the directory: give each client its own")
 
-// spoolEntry is one piece of data that the spool keeps until the caller marks it as done.
-type spoolEntry struct {
-	// data must not be changed. It is nil once the entry is done.
-	data []byte
+// Entry is one piece of data that the spool keeps until the caller marks it as done.
+type Entry struct {
+	// Data must not be changed. It is nil once the entry is done.
+	Data []byte
 
 	// The spool's mu guards the fields below; seq does not change.
 	seq  uint64
@@ -51,11 +52,11 @@ type spoolEntry struct {
 	done bool
 }
 
-// spool keeps short pieces of data in a directory until they are done, across restarts and
+// Spool keeps short pieces of data in a directory until they are done, across restarts and
 // crashes of the program. Adding data does not wait for the disk: one goroutine writes the data
 // a little later, unless the data is done before that. All data is also in memory, so that reading
 // it needs no disk. A spool is safe for concurrent use.
-type spool struct {
+type Spool struct {
 	dir    string
 	max    int64
 	logger *slog.Logger
@@ -72,7 +73,7 @@ type spool struct {
 	closed bool
 	last   uint64 // the number of the newest entry
 	// unwritten has the entries for the next writes, in order. Some may be done by now.
-	unwritten []*spoolEntry
+	unwritten []*Entry
 	// queued is how many entries are neither done nor in a file, queuedBytes their size.
 	queued      int
 	queuedBytes int64
@@ -87,18 +88,18 @@ type spool struct {
 	disk spoolDisk // belongs to the writer
 }
 
-// spoolStats describes the contents of a spool.
-type spoolStats struct {
+// Stats describes the contents of a spool.
+type Stats struct {
 	// Waiting is how many entries are not done. Written is how many of these are in a file.
 	Waiting, Written int
 	// Bytes is the size of all files in the directory.
 	Bytes int64
 }
 
-// openSpool creates a directory if there is none, locks it for this process, and returns the
+// Open creates a directory if there is none, locks it for this process, and returns the
 // entries in it that are not done, oldest first.
-func openSpool(n spoolNeeds) (*spool, []*spoolEntry, error) {
-	l := &spool{
+func Open(n Needs) (*Spool, []*Entry, error) {
+	l := &Spool{
 		dir: n.Dir, max: n.MaxBytes, logger: n.Logger, errFull: n.Full, errClosed: n.Closed,
 		wake: signal.NewWake(), hurry: signal.NewWake(), stop: make(chan struct{}),
 	}
@@ -110,9 +111,9 @@ func openSpool(n spoolNeeds) (*spool, []*spoolEntry, error) {
 	return l, entries, nil
 }
 
-// add stores data without waiting for the disk. The caller must not change data afterwards.
-func (l *spool) add(data []byte) (*spoolEntry, error) {
-	e := &spoolEntry{data: data, size: spoolMark + int64(len(data))}
+// Add stores data without waiting for the disk. The caller must not change data afterwards.
+func (l *Spool) Add(data []byte) (*Entry, error) {
+	e := &Entry{Data: data, size: spoolMark + int64(len(data))}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -139,8 +140,8 @@ func (l *spool) add(data []byte) (*spoolEntry, error) {
 	return e, nil
 }
 
-func notDone(list []*spoolEntry) []*spoolEntry {
-	var left []*spoolEntry
+func notDone(list []*Entry) []*Entry {
+	var left []*Entry
 	for _, e := range list {
 		if !e.done {
 			left = append(left, e)
@@ -149,14 +150,14 @@ func notDone(list []*spoolEntry) []*spoolEntry {
 	return left
 }
 
-// done marks an entry as done: the spool need not keep it.
-func (l *spool) done(e *spoolEntry) {
+// Done marks an entry as done: the spool need not keep it.
+func (l *Spool) Done(e *Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if e.done {
 		return
 	}
-	e.done, e.data = true, nil
+	e.done, e.Data = true, nil
 	l.waiting--
 	l.waitingBytes -= e.size
 	if e.file == nil {
@@ -171,16 +172,16 @@ func (l *spool) done(e *spoolEntry) {
 	l.wake.Set()
 }
 
-// stats returns the size of the spool's contents.
-func (l *spool) stats() spoolStats {
+// Stats returns the size of the spool's contents.
+func (l *Spool) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return spoolStats{Waiting: l.waiting, Written: l.waiting - l.queued, Bytes: l.fileBytes}
+	return Stats{Waiting: l.waiting, Written: l.waiting - l.queued, Bytes: l.fileBytes}
 }
 
-// close writes the entries that are not done, waits for the disk, and releases the directory.
+// Close writes the entries that are not done, waits for the disk, and releases the directory.
 // It returns the entries that it could not write.
-func (l *spool) close() (lost []*spoolEntry, err error) {
+func (l *Spool) Close() (lost []*Entry, err error) {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()

@@ -1,4 +1,4 @@
-package client
+package spool
 
 import (
 	"encoding/binary"

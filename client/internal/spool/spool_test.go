@@ -1,4 +1,4 @@
-package client
+package spool
 
 import (
 	"bytes"
@@ -19,33 +19,33 @@ const minDirBytes = 1 << 20
 
 var errFull, errClosed = errors.New("full"), errors.New("closed")
 
-func needs(dir string, max int64) spoolNeeds {
-	return spoolNeeds{Dir: dir, MaxBytes: max, Logger: slog.New(slog.DiscardHandler), Full: errFull, Closed: errClosed}
+func needs(dir string, max int64) Needs {
+	return Needs{Dir: dir, MaxBytes: max, Logger: slog.New(slog.DiscardHandler), Full: errFull, Closed: errClosed}
 }
 
-func reopenSpool(t testing.TB, dir string, max int64) (*spool, []string, []*spoolEntry) {
+func reopenSpool(t testing.TB, dir string, max int64) (*Spool, []string, []*Entry) {
 	t.Helper()
-	l, entries, err := openSpool(needs(dir, max))
+	l, entries, err := Open(needs(dir, max))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var texts []string
 	for _, e := range entries {
-		texts = append(texts, string(e.data))
+		texts = append(texts, string(e.Data))
 	}
 	return l, texts, entries
 }
 
-func closeSpool(t testing.TB, l *spool) {
+func closeSpool(t testing.TB, l *Spool) {
 	t.Helper()
-	if lost, err := l.close(); err != nil || len(lost) > 0 {
+	if lost, err := l.Close(); err != nil || len(lost) > 0 {
 		t.Fatalf("close: %v, %d lost", err, len(lost))
 	}
 }
 
-func addEntry(t testing.TB, l *spool, text string) *spoolEntry {
+func addEntry(t testing.TB, l *Spool, text string) *Entry {
 	t.Helper()
-	e, err := l.add([]byte(text))
+	e, err := l.Add([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,25 +77,25 @@ func TestSpoolReopen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "a", "b")
 		l, _, _ := reopenSpool(t, dir, minDirBytes)
-		l.done(addEntry(t, l, "answered at once"))
+		l.Done(addEntry(t, l, "answered at once"))
 		time.Sleep(2 * spoolWriteAfter)
 		synctest.Wait()
 		if f := spoolFiles(t, dir); len(f) > 0 {
 			t.Errorf("wrote %v for an entry that was done", f)
 		}
-		var list []*spoolEntry
+		var list []*Entry
 		for i := range 5 {
 			list = append(list, addEntry(t, l, fmt.Sprint(i)))
 		}
 		time.Sleep(2 * spoolWriteAfter)
 		synctest.Wait()
-		l.done(list[1])
-		if s := l.stats(); s.Waiting != 4 || s.Written != 4 {
+		l.Done(list[1])
+		if s := l.Stats(); s.Waiting != 4 || s.Written != 4 {
 			t.Errorf("%+v", s)
 		}
 		time.Sleep(2 * spoolWriteAfter)
 		synctest.Wait()
-		if _, _, err := openSpool(needs(dir, minDirBytes)); !errors.Is(err, errDirInUse) {
+		if _, _, err := Open(needs(dir, minDirBytes)); !errors.Is(err, errDirInUse) {
 			t.Errorf("opened twice: %v", err)
 		}
 		killed, got, _ := reopenSpool(t, copyDir(t, dir), minDirBytes)
@@ -105,7 +105,7 @@ func TestSpoolReopen(t *testing.T) {
 		closeSpool(t, killed)
 		addEntry(t, l, "5")
 		closeSpool(t, l)
-		if _, err := l.add([]byte("late")); !errors.Is(err, errClosed) {
+		if _, err := l.Add([]byte("late")); !errors.Is(err, errClosed) {
 			t.Errorf("added after the close: %v", err)
 		}
 		l, got, list = reopenSpool(t, dir, minDirBytes)
@@ -113,19 +113,19 @@ func TestSpoolReopen(t *testing.T) {
 			t.Errorf("after a close: %q", got)
 		}
 		addEntry(t, l, "6")
-		l.done(list[0])
+		l.Done(list[0])
 		closeSpool(t, l)
 		l, got, list = reopenSpool(t, dir, minDirBytes)
 		if want := []string{"2", "3", "4", "5", "6"}; !slices.Equal(got, want) {
 			t.Errorf("after the next: %q", got)
 		}
 		for _, e := range list {
-			l.done(e)
+			l.Done(e)
 		}
 		time.Sleep(2 * spoolWriteAfter)
 		synctest.Wait()
-		if f := spoolFiles(t, dir); len(f) > 0 || l.stats() != (spoolStats{}) {
-			t.Errorf("left %v, %+v", f, l.stats())
+		if f := spoolFiles(t, dir); len(f) > 0 || l.Stats() != (Stats{}) {
+			t.Errorf("left %v, %+v", f, l.Stats())
 		}
 		closeSpool(t, l)
 	})
@@ -146,7 +146,7 @@ func TestSpoolTornEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			if n < len(spoolMagic) && len(rest) > 0 {
-				if _, _, err := openSpool(needs(dir, minDirBytes)); err == nil {
+				if _, _, err := Open(needs(dir, minDirBytes)); err == nil {
 					t.Errorf("%d bytes and %v are not a spool file, and were read as one", n, rest)
 				}
 				continue
@@ -182,9 +182,9 @@ func TestSpoolBound(t *testing.T) {
 		text := bytes.Repeat([]byte("x"), 1000)
 		var most int64
 		for round := range 4 {
-			var list []*spoolEntry
+			var list []*Entry
 			for {
-				e, err := l.add(slices.Clone(text))
+				e, err := l.Add(slices.Clone(text))
 				if errors.Is(err, errFull) {
 					break
 				}
@@ -194,14 +194,14 @@ func TestSpoolBound(t *testing.T) {
 				if list = append(list, e); len(list)%50 == 0 {
 					time.Sleep(2 * spoolWriteAfter)
 					synctest.Wait()
-					most = max(most, l.stats().Bytes)
+					most = max(most, l.Stats().Bytes)
 				}
 			}
 			if len(list) < 400 {
 				t.Errorf("round %d: full after %d kB", round, len(list))
 			}
 			for _, e := range list {
-				l.done(e)
+				l.Done(e)
 			}
 			time.Sleep(10 * spoolWriteAfter)
 			synctest.Wait()
@@ -231,16 +231,16 @@ func TestSpoolOnADiskThatRefuses(t *testing.T) {
 		addEntry(t, l, "1")
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
-		if s := l.stats(); s.Waiting != 2 || s.Written != 0 {
+		if s := l.Stats(); s.Waiting != 2 || s.Written != 0 {
 			t.Errorf("%+v", s)
 		}
 		if err := os.Mkdir(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		l.done(e)
+		l.Done(e)
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
-		if s := l.stats(); s.Waiting != 1 || s.Written != 1 {
+		if s := l.Stats(); s.Waiting != 1 || s.Written != 1 {
 			t.Errorf("%+v", s)
 		}
 		closeSpool(t, l)
@@ -252,7 +252,7 @@ func TestSpoolOnADiskThatRefuses(t *testing.T) {
 			t.Fatal(err)
 		}
 		addEntry(t, l, "2")
-		if lost, err := l.close(); err == nil || len(lost) != 1 || string(lost[0].data) != "2" {
+		if lost, err := l.Close(); err == nil || len(lost) != 1 || string(lost[0].Data) != "2" {
 			t.Errorf("closed with %v, lost %d", err, len(lost))
 		}
 	})
@@ -266,16 +266,16 @@ func TestSpoolAnyOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n++
 		dir := filepath.Join(base, fmt.Sprint(n))
-		l, _, err := openSpool(needs(dir, minDirBytes))
+		l, _, err := Open(needs(dir, minDirBytes))
 		if err != nil {
 			t.Fatal(err)
 		}
-		var model []*spoolEntry
+		var model []*Entry
 		next := 0
 		t.Repeat(map[string]func(*rapid.T){
 			"add": func(t *rapid.T) {
 				for range rapid.IntRange(1, 200).Draw(t, "how many") {
-					e, err := l.add(fmt.Appendf(nil, "%d%s", next, bytes.Repeat([]byte(" "), next%7*500)))
+					e, err := l.Add(fmt.Appendf(nil, "%d%s", next, bytes.Repeat([]byte(" "), next%7*500)))
 					if errors.Is(err, errFull) {
 						break
 					}
@@ -290,7 +290,7 @@ func TestSpoolAnyOrder(t *testing.T) {
 				at := rapid.IntRange(0, len(model)-1).Draw(t, "from")
 				to := min(len(model), at+rapid.IntRange(1, 300).Draw(t, "how many"))
 				for _, e := range model[at:to] {
-					l.done(e)
+					l.Done(e)
 				}
 				model = slices.Delete(model, at, to)
 			},
@@ -300,17 +300,17 @@ func TestSpoolAnyOrder(t *testing.T) {
 				}
 				want := make([]string, 0, len(model))
 				for _, e := range model {
-					want = append(want, string(e.data))
+					want = append(want, string(e.Data))
 				}
-				if lost, err := l.close(); err != nil || len(lost) > 0 {
+				if lost, err := l.Close(); err != nil || len(lost) > 0 {
 					t.Fatal(err, len(lost))
 				}
-				if l, model, err = openSpool(needs(dir, minDirBytes)); err != nil {
+				if l, model, err = Open(needs(dir, minDirBytes)); err != nil {
 					t.Fatal(err)
 				}
 				for i, e := range model {
-					if i >= len(want) || string(e.data) != want[i] {
-						t.Fatalf("entry %d of %d is %.9q, want %d", i, len(model), e.data, len(want))
+					if i >= len(want) || string(e.Data) != want[i] {
+						t.Fatalf("entry %d of %d is %.9q, want %d", i, len(model), e.Data, len(want))
 					}
 				}
 				if len(model) != len(want) {
@@ -318,7 +318,7 @@ func TestSpoolAnyOrder(t *testing.T) {
 				}
 			},
 		})
-		if _, err := l.close(); err != nil {
+		if _, err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
 	})
