@@ -59,7 +59,7 @@ func scanPart(f *zip.File, start func(*xmlScanner) error) error {
 		return err
 	}
 	defer part.Close()
-	scan := newXMLScanner(part)
+	scan := newXMLScanner(part, xmlLimits)
 	for elements := 0; ; elements++ {
 		token, err := scan.next()
 		switch {

@@ -43,13 +43,16 @@ type xesSource struct {
 	unnamed, empty tallied
 }
 
+// xmlLimits are the limits for XES, and for the parts of a workbook.
+var xmlLimits = scanLimits{Token: maxToken, TooLong: errTokenTooLong, Comments: maxIdle}
+
 // newXES returns a source that reads r.
 func newXES(l *Log, r *bufio.Reader) *xesSource {
 	given := l.opts.Columns
 	s := &xesSource{
 		xesEvents: xesEvents{
 			log:  l,
-			scan: newXMLScanner(r),
+			scan: newXMLScanner(r, xmlLimits),
 			cols: Columns{
 				Case:      orDefault(strings.TrimPrefix(given.Case, "case:"), DefaultActivity),
 				Activity:  orDefault(given.Activity, DefaultActivity),

@@ -15,6 +15,8 @@ import (
 // It exists because encoding/xml allocates memory for each name, value and text. Reading a large log
 // would take most of its time there.
 type xmlScanner struct {
+	limits scanLimits
+
 	r   io.Reader
 	err error // of r
 	// buf[pos:end] has been read and not consumed.
@@ -34,6 +36,15 @@ type xmlScanner struct {
 	name    []byte
 	attrs   []xmlAttr
 	scratch []byte // values with entities
+}
+
+// scanLimits keeps a damaged or endless document from using all memory, or all time.
+type scanLimits struct {
+	// Token bounds a tag or a text, in bytes, and TooLong is the error for a longer one.
+	Token   int
+	TooLong error
+	// Comments bounds how many comments, declarations and instructions may follow each other.
+	Comments int
 }
 
 // xmlAttr is an attribute of an element. Its name is the local one.
@@ -61,8 +72,8 @@ var errXMLCut = errors.New("unexpected end of the document")
 // scanChunk is the size of the first buffer.
 const scanChunk = 64 << 10
 
-func newXMLScanner(r io.Reader) *xmlScanner {
-	return &xmlScanner{r: r, buf: make([]byte, scanChunk), line: 1}
+func newXMLScanner(r io.Reader, limits scanLimits) *xmlScanner {
+	return &xmlScanner{limits: limits, r: r, buf: make([]byte, scanChunk), line: 1}
 }
 
 // depth returns the number of open elements.
@@ -80,8 +91,8 @@ func (s *xmlScanner) next() (xmlToken, error) {
 		return xmlEnd, nil
 	}
 	for others := 0; ; others++ {
-		if others > maxIdle {
-			return 0, s.fail("more than %d comments follow each other", maxIdle)
+		if others > s.limits.Comments {
+			return 0, s.fail("more than %d comments follow each other", s.limits.Comments)
 		}
 		if err := s.skipText(); err != nil {
 			return 0, err
@@ -178,8 +189,8 @@ func (s *xmlScanner) checkText() error {
 			break
 		}
 		seen = s.end - s.pos
-		if seen > maxToken {
-			return errTokenTooLong
+		if seen > s.limits.Token {
+			return s.limits.TooLong
 		}
 		if !s.fill() {
 			if !errors.Is(s.err, io.EOF) {
@@ -215,8 +226,8 @@ func (s *xmlScanner) whole(parse func(text []byte) (int, error)) error {
 			return s.fail("%v", err)
 		}
 		have := s.end - s.pos
-		if have > maxToken {
-			return errTokenTooLong
+		if have > s.limits.Token {
+			return s.limits.TooLong
 		}
 		// Reading half as much again keeps the work linear however little each read returns.
 		for s.end-s.pos < have+have/2+1 && s.fill() {

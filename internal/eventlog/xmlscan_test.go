@@ -11,10 +11,12 @@ import (
 	"unicode/utf8"
 )
 
+var errTooLong = errors.New("too long")
+
 // scanAll writes down what the scanner reads: beginnings with their attributes and lines, and ends.
 func scanAll(r io.Reader) (string, error) {
 	var out strings.Builder
-	s := newXMLScanner(r)
+	s := newXMLScanner(r, scanLimits{Token: 1 << 20, TooLong: errTooLong, Comments: 1 << 20})
 	for {
 		token, err := s.next()
 		switch {
@@ -97,11 +99,35 @@ func TestXMLScanner(t *testing.T) {
 	}
 }
 
+func TestLimits(t *testing.T) {
+	first := func(text string) error {
+		_, err := newXMLScanner(iotest.OneByteReader(strings.NewReader(text)), scanLimits{Token: 100, TooLong: errTooLong, Comments: 2}).next()
+		return err
+	}
+	long := strings.Repeat("x", 200)
+	for _, text := range []string{long + "<a/>", "<" + long + "/>"} {
+		if err := first(text); !errors.Is(err, errTooLong) {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+	if err := first("<!-- --><?a?><a/>"); err != nil {
+		t.Errorf("two comments: %v", err)
+	}
+	var syntax *xmlError
+	if err := first("<!-- --><?a?><!-- --><a/>"); !errors.As(err, &syntax) {
+		t.Errorf("three comments: %v", err)
+	}
+}
+
 // FuzzXMLScanner compares the scanner with encoding/xml.
 func FuzzXMLScanner(f *testing.F) {
 	for _, text := range xmlSamples {
 		f.Add(text)
 	}
-	f.Add(xes(trace("1", "A 01", "B 02")))
+	f.Add(`<?xml version="1.0" encoding="UTF-8"?>
+<log xes.version="1.0" xmlns="http://www.xes-standard.org/">
+<trace><string key="concept:name" value="1"/><event><string key="concept:name" value="A"/><date key="time:timestamp" value="2024-01-01T00:00:00.000+02:00"/></event></trace>
+</log>
+`)
 	f.Fuzz(compareXML)
 }
