@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/xuri/excelize/v2"
+
+	"github.com/spexio/spex/internal/logs/xmlscan"
 )
 
 const (
@@ -89,7 +91,7 @@ func (l *Log) openBook(a *archive) error {
 	}
 	l.close = append(l.close, book)
 	all := book.GetSheetList()
-	if err := scanPart(findPart(a, "xl/workbook.xml"), func(*xmlScanner) error { return nil }); err != nil || len(all) == 0 {
+	if err := scanPart(findPart(a, "xl/workbook.xml"), func(*xmlscan.Scanner) error { return nil }); err != nil || len(all) == 0 {
 		return l.damaged(0, "the list of its sheets", cmp.Or(err, errors.New("it is empty")))
 	}
 	texts, err := l.countTexts(a)

@@ -156,3 +156,5 @@ func unescaped(c byte) string {
 	}
 	return string([]byte{c})
 }
+
+var newline = []byte("\n")

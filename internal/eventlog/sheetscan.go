@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/xuri/excelize/v2"
+
+	"github.com/spexio/spex/internal/logs/xmlscan"
 )
 
 // errDamaged is wrapped by the error about a part of a workbook that is damaged.
@@ -50,7 +52,7 @@ func findPart(a *archive, name string) *zip.File {
 }
 
 // scanPart checks that a part is whole and well-formed XML, and calls start for each element.
-func scanPart(f *zip.File, start func(*xmlScanner) error) error {
+func scanPart(f *zip.File, start func(*xmlscan.Scanner) error) error {
 	if f == nil {
 		return errors.New("its part of the workbook is missing")
 	}
@@ -59,19 +61,19 @@ func scanPart(f *zip.File, start func(*xmlScanner) error) error {
 		return err
 	}
 	defer part.Close()
-	scan := newXMLScanner(part, xmlLimits)
+	scan := xmlscan.New(part, xmlLimits)
 	for elements := 0; ; elements++ {
-		token, err := scan.next()
+		token, err := scan.Next()
 		switch {
 		case errors.Is(err, io.EOF) && elements == 0:
-			return errXMLCut
+			return xmlscan.ErrCut
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
 			return err
-		case scan.depth() > maxDepth:
+		case scan.Depth() > maxDepth:
 			return fmt.Errorf("elements are nested more than %d deep", maxDepth)
-		case token == xmlStart:
+		case token == xmlscan.Start:
 			if err := start(scan); err != nil {
 				return err
 			}
@@ -85,8 +87,8 @@ func (l *Log) countTexts(a *archive) (n int, err error) {
 	if f == nil {
 		return 0, nil
 	}
-	err = scanPart(f, func(scan *xmlScanner) error {
-		if string(scan.name) == "si" {
+	err = scanPart(f, func(scan *xmlscan.Scanner) error {
+		if string(scan.Name) == "si" {
 			n++
 		}
 		return nil
@@ -112,11 +114,11 @@ func (l *Log) scanSheet(a *archive, sheet string, texts int) (*sheetScan, error)
 
 var errManyMerged = errors.New("too many merged ranges")
 
-func (s *sheetScan) element(scan *xmlScanner) error {
-	switch string(scan.name) {
+func (s *sheetScan) element(scan *xmlscan.Scanner) error {
+	switch string(scan.Name) {
 	case "row":
 		row := s.lastRow + 1
-		if given := scan.attr("r"); given != nil {
+		if given := scan.Attr("r"); given != nil {
 			if row, _ = strconv.Atoi(string(given)); row <= s.lastRow || row > excelize.TotalRows {
 				return fmt.Errorf("the row %q follows the row %d", given, s.lastRow)
 			}
@@ -127,9 +129,9 @@ func (s *sheetScan) element(scan *xmlScanner) error {
 	case "is":
 		s.lastValue = s.lastRow
 	case "v":
-		return s.value(bytes.TrimSpace(scan.text()))
+		return s.value(bytes.TrimSpace(scan.Text()))
 	case "mergeCell":
-		if c, ok := parseMerged(string(scan.attr("ref"))); ok {
+		if c, ok := parseMerged(string(scan.Attr("ref"))); ok {
 			s.merged.ahead = append(s.merged.ahead, c)
 		}
 		if len(s.merged.ahead) > maxMerged {
@@ -139,17 +141,17 @@ func (s *sheetScan) element(scan *xmlScanner) error {
 	return nil
 }
 
-func (s *sheetScan) cell(scan *xmlScanner) error {
+func (s *sheetScan) cell(scan *xmlscan.Scanner) error {
 	column := s.column + 1
-	if name := scan.attr("r"); name != nil {
+	if name := scan.Attr("r"); name != nil {
 		var err error
 		if column, _, err = excelize.CellNameToCoordinates(string(name)); err != nil || column <= s.column {
 			return fmt.Errorf("the cell %q is not in its place", name)
 		}
 	}
-	kind := scan.attr("t")
+	kind := scan.Attr("t")
 	s.column, s.isText, s.isNumber, s.style = column, string(kind) == "s", len(kind) == 0 || string(kind) == "n", 0
-	if style := scan.attr("s"); style != nil {
+	if style := scan.Attr("s"); style != nil {
 		var err error
 		if s.style, err = strconv.Atoi(string(style)); err != nil {
 			return fmt.Errorf("a cell has the style %q", style)

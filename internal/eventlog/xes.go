@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/spexio/spex/internal/logs/xmlscan"
 	"github.com/spexio/spex/spec"
 )
 
@@ -44,7 +45,7 @@ type xesSource struct {
 }
 
 // xmlLimits are the limits for XES, and for the parts of a workbook.
-var xmlLimits = scanLimits{Token: maxToken, TooLong: errTokenTooLong, Comments: maxIdle}
+var xmlLimits = xmlscan.Limits{Token: maxToken, TooLong: errTokenTooLong, Comments: maxIdle}
 
 // newXES returns a source that reads r.
 func newXES(l *Log, r *bufio.Reader) *xesSource {
@@ -52,7 +53,7 @@ func newXES(l *Log, r *bufio.Reader) *xesSource {
 	s := &xesSource{
 		xesEvents: xesEvents{
 			log:  l,
-			scan: newXMLScanner(r, xmlLimits),
+			scan: xmlscan.New(r, xmlLimits),
 			cols: Columns{
 				Case:      orDefault(strings.TrimPrefix(given.Case, "case:"), DefaultActivity),
 				Activity:  orDefault(given.Activity, DefaultActivity),
@@ -138,8 +139,8 @@ func (s *xesSource) read(yield func(Case) bool) (n int, err error) {
 		return 0, s.log.fail(0, ErrEmpty, "has no elements", "")
 	case err != nil:
 		return 0, err
-	case token == xmlStart && string(s.scan.name) != "log":
-		return 0, s.log.foreignRoot(s.scan.line, string(s.scan.name))
+	case token == xmlscan.Start && string(s.scan.Name) != "log":
+		return 0, s.log.foreignRoot(s.scan.Line, string(s.scan.Name))
 	}
 	for others := 0; ; {
 		if n > 0 && s.log.opts.past(n) {
@@ -150,10 +151,10 @@ func (s *xesSource) read(yield func(Case) bool) (n int, err error) {
 		if token, err = s.next(); err != nil {
 			return n, err
 		}
-		if token == xmlEnd {
+		if token == xmlscan.End {
 			return n, s.end(n)
 		}
-		switch string(s.scan.name) {
+		switch string(s.scan.Name) {
 		case "trace":
 			if n, s.within = n+1, ""; !s.log.opts.wanted(n - 1) {
 				s.within = NotSelected
@@ -166,13 +167,13 @@ func (s *xesSource) read(yield func(Case) bool) (n int, err error) {
 		case "event":
 			err = s.stray()
 		case "events", "objects", "object-types", "event-types":
-			return n, s.log.fail(s.scan.line, nil, isOCEL, flattenOCEL)
+			return n, s.log.fail(s.scan.Line, nil, isOCEL, flattenOCEL)
 		case "classifier":
-			s.activity.addClassifier(s.scan.attrs)
+			s.activity.addClassifier(s.scan.Attrs)
 			err = s.skip()
 		default:
 			if others++; others > maxChildren {
-				return n, s.log.fail(s.scan.line, nil, fmt.Sprintf("the log has more than %d attributes", maxChildren), "")
+				return n, s.log.fail(s.scan.Line, nil, fmt.Sprintf("the log has more than %d attributes", maxChildren), "")
 			}
 			err = s.skip()
 		}
@@ -187,7 +188,7 @@ func (s *xesSource) read(yield func(Case) bool) (n int, err error) {
 func (s *xesSource) end(n int) error {
 	_, err := s.next()
 	if err == nil {
-		return s.log.fail(s.scan.line, nil, fmt.Sprintf("<%s> follows the end of <log>", s.scan.name), "a file holds one log")
+		return s.log.fail(s.scan.Line, nil, fmt.Sprintf("<%s> follows the end of <log>", s.scan.Name), "a file holds one log")
 	}
 	if !errors.Is(err, io.EOF) {
 		return err
@@ -203,52 +204,52 @@ func (s *xesSource) end(n int) error {
 }
 
 // next returns the next token, or io.EOF after the log.
-func (s *xesSource) next() (xmlToken, error) {
-	token, err := s.scan.next()
-	var syntax *xmlError
+func (s *xesSource) next() (xmlscan.Token, error) {
+	token, err := s.scan.Next()
+	var syntax *xmlscan.Error
 	switch {
 	case err == nil:
-		if token != xmlStart {
+		if token != xmlscan.Start {
 			return token, nil
 		}
-		if s.scan.depth() > maxDepth {
-			return 0, s.log.fail(s.scan.line, nil, fmt.Sprintf("elements are nested more than %d deep", maxDepth), "")
+		if s.scan.Depth() > maxDepth {
+			return 0, s.log.fail(s.scan.Line, nil, fmt.Sprintf("elements are nested more than %d deep", maxDepth), "")
 		}
-		if s.idle++; string(s.scan.name) == "event" {
+		if s.idle++; string(s.scan.Name) == "event" {
 			s.idle = 0
 			s.countEvent()
-		} else if string(s.scan.name) == "trace" {
+		} else if string(s.scan.Name) == "trace" {
 			s.idle = 0
 		} else if s.idle > maxIdle {
-			return 0, s.log.fail(s.scan.line, nil, fmt.Sprintf("more than %d attributes follow each other", maxIdle), "")
+			return 0, s.log.fail(s.scan.Line, nil, fmt.Sprintf("more than %d attributes follow each other", maxIdle), "")
 		}
 		return token, nil
 	case errors.Is(err, io.EOF):
 		return 0, io.EOF
-	case errors.Is(err, errXMLCut):
-		return 0, s.log.fail(s.scan.line, io.ErrUnexpectedEOF, "ends in the middle of the log", "the file is cut off")
+	case errors.Is(err, xmlscan.ErrCut):
+		return 0, s.log.fail(s.scan.Line, io.ErrUnexpectedEOF, "ends in the middle of the log", "the file is cut off")
 	case errors.As(err, &syntax):
-		return 0, s.log.fail(syntax.line, err, "cannot be read as XML", "")
+		return 0, s.log.fail(syntax.Line, err, "cannot be read as XML", "")
 	}
-	return 0, s.log.fail(s.scan.line, err, "cannot be read as XML", "")
+	return 0, s.log.fail(s.scan.Line, err, "cannot be read as XML", "")
 }
 
 // countEvent counts the event that just began. Only those in the log itself and in its traces are read.
 func (s *xesSource) countEvent() {
 	s.log.counts.Read++
-	switch depth := s.scan.depth(); {
+	switch depth := s.scan.Depth(); {
 	case depth <= 2, depth == 3 && s.within == "":
 	case s.within == NotSelected:
-		s.log.counts.pass(NotSelected, 1, s.scan.line)
+		s.log.counts.pass(NotSelected, 1, s.scan.Line)
 	default:
-		s.log.counts.pass(Misplaced, 1, s.scan.line)
-		s.log.notes.count("1 event was passed over: it stands within another element than a trace", "%d events were passed over: they stand within other elements than traces", s.scan.line)
+		s.log.counts.pass(Misplaced, 1, s.scan.Line)
+		s.log.notes.count("1 event was passed over: it stands within another element than a trace", "%d events were passed over: they stand within other elements than traces", s.scan.Line)
 	}
 }
 
 // skip reads to the end of the element that just began.
 func (s *xesSource) skip() error {
-	for target := s.scan.depth() - 1; s.scan.depth() > target; {
+	for target := s.scan.Depth() - 1; s.scan.Depth() > target; {
 		if _, err := s.next(); err != nil {
 			return err
 		}
@@ -261,7 +262,7 @@ func (s *xesSource) readEvent() (line int, err error) { return s.xesEvents.read(
 
 // trace reads the n-th trace, from 1, after its start tag, and puts it to those that were read ahead.
 func (s *xesSource) trace(n int) error {
-	line := s.scan.line
+	line := s.scan.Line
 	s.own.reset()
 	s.startCase()
 	inEvent := "" // the case that the first event names
@@ -270,10 +271,10 @@ func (s *xesSource) trace(n int) error {
 		if err != nil {
 			return err
 		}
-		if token == xmlEnd {
+		if token == xmlscan.End {
 			break
 		}
-		if string(s.scan.name) == "event" {
+		if string(s.scan.Name) == "event" {
 			line, err := s.readEvent()
 			if err != nil {
 				return err
@@ -287,9 +288,9 @@ func (s *xesSource) trace(n int) error {
 			continue
 		}
 		if others++; others > maxChildren {
-			return s.log.fail(s.scan.line, nil, fmt.Sprintf("the trace has more than %d attributes", maxChildren), "")
+			return s.log.fail(s.scan.Line, nil, fmt.Sprintf("the trace has more than %d attributes", maxChildren), "")
 		}
-		s.own.take(s.scan.attrs)
+		s.own.take(s.scan.Attrs)
 		if err := s.skip(); err != nil {
 			return err
 		}

@@ -1,6 +1,10 @@
 package eventlog
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/spexio/spex/internal/logs/xmlscan"
+)
 
 // xesActivity says which attributes make up the activity of an event: those that the caller named, or those
 // of classifiers that the caller named. An attribute has precedence over a classifier of the same name, and
@@ -15,16 +19,16 @@ type xesActivity struct {
 }
 
 // addClassifier notes a classifier of events. attrs are those of its element.
-func (a *xesActivity) addClassifier(attrs []xmlAttr) {
+func (a *xesActivity) addClassifier(attrs []xmlscan.Attr) {
 	var name, keys, scope string
 	for _, at := range attrs {
-		switch string(at.name) {
+		switch string(at.Name) {
 		case "name":
-			name = string(at.value)
+			name = string(at.Value)
 		case "keys":
-			keys = string(at.value)
+			keys = string(at.Value)
 		case "scope":
-			scope = string(at.value)
+			scope = string(at.Value)
 		}
 	}
 	if scope == "trace" || name == "" {

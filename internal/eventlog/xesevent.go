@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/logs/xmlscan"
 	"github.com/spexio/spex/internal/rules"
 )
 
@@ -37,7 +38,7 @@ func (e *xesEvent) before(other *xesEvent) bool {
 // xesEvents reads events, and holds those of the current case.
 type xesEvents struct {
 	log      *Log
-	scan     *xmlScanner
+	scan     *xmlscan.Scanner
 	cols     Columns
 	clock    timeParser
 	life     lifecycles
@@ -119,8 +120,8 @@ func (x *xesEvents) caseOfEvent(bare bool) string {
 func (x *xesEvents) startCase() { x.events.n, x.begins = 0, x.begins[:0] }
 
 // read reads the attributes of an event after its start tag. It returns the line of the event.
-func (x *xesEvents) read(next func() (xmlToken, error), skip func() error) (line int, err error) {
-	line = x.scan.line
+func (x *xesEvents) read(next func() (xmlscan.Token, error), skip func() error) (line int, err error) {
+	line = x.scan.Line
 	if x.values.wanted == nil {
 		x.prepare()
 	}
@@ -130,13 +131,13 @@ func (x *xesEvents) read(next func() (xmlToken, error), skip func() error) (line
 		if err != nil {
 			return line, err
 		}
-		if token == xmlEnd {
+		if token == xmlscan.End {
 			return line, nil
 		}
 		if n == maxChildren {
 			return line, x.log.fail(line, nil, fmt.Sprintf("the event has more than %d attributes", maxChildren), "")
 		}
-		x.values.take(x.scan.attrs)
+		x.values.take(x.scan.Attrs)
 		if err := skip(); err != nil {
 			return line, err
 		}

@@ -3,6 +3,8 @@ package eventlog
 import (
 	"bytes"
 	"strings"
+
+	"github.com/spexio/spex/internal/logs/xmlscan"
 )
 
 // xesValues has the values of the wanted attributes of a trace or an event. For messages, it also has the
@@ -27,15 +29,15 @@ func (v *xesValues) reset() {
 
 // take records the key of an attribute, and also its value if the key is wanted. attrs are those of its
 // element. The caller skips attributes within attributes, since they do not belong to the trace or event.
-func (v *xesValues) take(attrs []xmlAttr) {
+func (v *xesValues) take(attrs []xmlscan.Attr) {
 	var key, value []byte
 	valued := false
 	for _, a := range attrs {
-		switch string(a.name) {
+		switch string(a.Name) {
 		case "key":
-			key = a.value
+			key = a.Value
 		case "value":
-			value, valued = a.value, true
+			value, valued = a.Value, true
 		}
 	}
 	if len(key) == 0 {

@@ -1,4 +1,5 @@
-package eventlog
+// Package xmlscan reads the elements and attributes of a large XML document, without allocating memory for each.
+package xmlscan
 
 import (
 	"bytes"
@@ -8,22 +9,22 @@ import (
 	"unicode/utf8"
 )
 
-// xmlScanner reads the elements of an XML document and their attributes. It checks the document as
+// Scanner reads the elements of an XML document and their attributes. It checks the document as
 // encoding/xml does, and returns nothing of the text between elements, because logs have none. It does
 // not read entities that a document defines itself. Input is UTF-8.
 //
 // It exists because encoding/xml allocates memory for each name, value and text. Reading a large log
 // would take most of its time there.
-type xmlScanner struct {
-	limits scanLimits
+type Scanner struct {
+	limits Limits
 
 	r   io.Reader
 	err error // of r
 	// buf[pos:end] has been read and not consumed.
 	buf      []byte
 	pos, end int
-	// line is the line of buf[pos], from 1.
-	line int
+	// Line is the line of buf[pos], from 1.
+	Line int
 
 	// open has the names of the open elements, one after another, and opens where each begins.
 	open  []byte
@@ -31,15 +32,15 @@ type xmlScanner struct {
 	// selfClosed means that the element that began last has ended too.
 	selfClosed bool
 
-	// name is the local name of the element that began last, and attrs has its attributes. They are valid
+	// Name is the local name of the element that began last, and Attrs has its attributes. They are valid
 	// until the next call.
-	name    []byte
-	attrs   []xmlAttr
+	Name    []byte
+	Attrs   []Attr
 	scratch []byte // values with entities
 }
 
-// scanLimits keeps a damaged or endless document from using all memory, or all time.
-type scanLimits struct {
+// Limits keeps a damaged or endless document from using all memory, or all time.
+type Limits struct {
 	// Token bounds a tag or a text, in bytes, and TooLong is the error for a longer one.
 	Token   int
 	TooLong error
@@ -47,48 +48,52 @@ type scanLimits struct {
 	Comments int
 }
 
-// xmlAttr is an attribute of an element. Its name is the local one.
-type xmlAttr struct{ name, value []byte }
+// Attr is an attribute of an element. Its name is the local one.
+type Attr struct{ Name, Value []byte }
 
-// xmlToken is what the scanner has read.
-type xmlToken int
+// Token is what the scanner has read.
+type Token int
 
+// The kinds of tokens.
 const (
-	xmlStart xmlToken = iota + 1 // the beginning of an element
-	xmlEnd                       // the end of an element
+	Start Token = iota + 1 // the beginning of an element
+	End                    // the end of an element
 )
 
-// xmlError is an error in the text of a document.
-type xmlError struct {
-	line    int
+// Error is an error in the text of a document.
+type Error struct {
+	// Line counts from 1.
+	Line    int
 	problem string
 }
 
-func (e *xmlError) Error() string { return e.problem }
+// Error returns the problem, without the line.
+func (e *Error) Error() string { return e.problem }
 
-// errXMLCut is the error for a document that ends within an element.
-var errXMLCut = errors.New("unexpected end of the document")
+// ErrCut is the error for a document that ends within an element.
+var ErrCut = errors.New("unexpected end of the document")
 
 // scanChunk is the size of the first buffer.
 const scanChunk = 64 << 10
 
-func newXMLScanner(r io.Reader, limits scanLimits) *xmlScanner {
-	return &xmlScanner{limits: limits, r: r, buf: make([]byte, scanChunk), line: 1}
+// New returns a scanner that reads r. It is not safe for concurrent use.
+func New(r io.Reader, limits Limits) *Scanner {
+	return &Scanner{limits: limits, r: r, buf: make([]byte, scanChunk), Line: 1}
 }
 
-// depth returns the number of open elements.
-func (s *xmlScanner) depth() int { return len(s.opens) }
+// Depth returns the number of open elements.
+func (s *Scanner) Depth() int { return len(s.opens) }
 
-func (s *xmlScanner) fail(format string, args ...any) error {
-	return &xmlError{s.line, fmt.Sprintf(format, args...)}
+func (s *Scanner) fail(format string, args ...any) error {
+	return &Error{s.Line, fmt.Sprintf(format, args...)}
 }
 
-// next returns the next beginning or end of an element. After the last one it returns io.EOF.
-func (s *xmlScanner) next() (xmlToken, error) {
+// Next returns the next beginning or end of an element. After the last one it returns io.EOF.
+func (s *Scanner) Next() (Token, error) {
 	if s.selfClosed {
 		s.selfClosed = false
 		s.pop()
-		return xmlEnd, nil
+		return End, nil
 	}
 	for others := 0; ; others++ {
 		if others > s.limits.Comments {
@@ -105,13 +110,13 @@ func (s *xmlScanner) next() (xmlToken, error) {
 		var err error
 		switch s.buf[s.pos+1] {
 		case '/':
-			return xmlEnd, s.whole(s.parseEnd)
+			return End, s.whole(s.parseEnd)
 		case '?':
 			err = s.whole(parseInstruction)
 		case '!':
 			err = s.whole(parseDeclaration)
 		default:
-			return xmlStart, s.whole(s.parseStart)
+			return Start, s.whole(s.parseStart)
 		}
 		if err != nil {
 			return 0, err
@@ -120,18 +125,18 @@ func (s *xmlScanner) next() (xmlToken, error) {
 }
 
 // ended returns why there is no more input.
-func (s *xmlScanner) ended() error {
+func (s *Scanner) ended() error {
 	switch {
 	case !errors.Is(s.err, io.EOF):
 		return s.err
 	case s.pos < s.end || len(s.opens) > 0:
-		return errXMLCut
+		return ErrCut
 	}
 	return io.EOF
 }
 
 // fill reads more input. It returns false if there is none.
-func (s *xmlScanner) fill() bool {
+func (s *Scanner) fill() bool {
 	if s.err != nil {
 		return false
 	}
@@ -154,34 +159,34 @@ func (s *xmlScanner) fill() bool {
 }
 
 // consume moves pos forward.
-func (s *xmlScanner) consume(n int) {
-	s.line += bytes.Count(s.buf[s.pos:s.pos+n], newline)
+func (s *Scanner) consume(n int) {
+	s.Line += bytes.Count(s.buf[s.pos:s.pos+n], newline)
 	s.pos += n
 }
 
 var newline = []byte("\n")
 
 // skipText consumes the text before the next tag.
-func (s *xmlScanner) skipText() error {
+func (s *Scanner) skipText() error {
 	for i := s.pos; i < s.end; i++ {
 		switch s.buf[i] {
 		case ' ', '\t', '\r':
 		case '\n':
-			s.line++
+			s.Line++
 		case '<':
 			s.pos = i
 			return nil
 		default:
-			s.line -= bytes.Count(s.buf[s.pos:i], newline)
+			s.Line -= bytes.Count(s.buf[s.pos:i], newline)
 			return s.checkText()
 		}
 	}
-	s.line -= bytes.Count(s.buf[s.pos:s.end], newline)
+	s.Line -= bytes.Count(s.buf[s.pos:s.end], newline)
 	return s.checkText()
 }
 
 // checkText is skipText for a text that has more than white space, or is not whole in the buffer.
-func (s *xmlScanner) checkText() error {
+func (s *Scanner) checkText() error {
 	seen := 0
 	for {
 		if i := bytes.IndexByte(s.buf[s.pos+seen:s.end], '<'); i >= 0 {
@@ -215,7 +220,7 @@ var errMore = errors.New("more input is needed")
 
 // whole calls parse with the input, until a tag is whole in it, and consumes the tag. parse gets the text
 // from its first bracket on. It returns the length of the tag, or errMore.
-func (s *xmlScanner) whole(parse func(text []byte) (int, error)) error {
+func (s *Scanner) whole(parse func(text []byte) (int, error)) error {
 	for {
 		n, err := parse(s.buf[s.pos:s.end])
 		if err == nil {
@@ -238,19 +243,19 @@ func (s *xmlScanner) whole(parse func(text []byte) (int, error)) error {
 	}
 }
 
-// attr returns the value of an attribute of the element that began last, or nil.
-func (s *xmlScanner) attr(name string) []byte {
-	for _, a := range s.attrs {
-		if string(a.name) == name {
-			return a.value
+// Attr returns the value of an attribute of the element that began last, or nil.
+func (s *Scanner) Attr(name string) []byte {
+	for _, a := range s.Attrs {
+		if string(a.Name) == name {
+			return a.Value
 		}
 	}
 	return nil
 }
 
-// text returns the first bytes of the text in the element that began last, as they are written. It consumes nothing, but the
+// Text returns the first bytes of the text in the element that began last, as they are written. It consumes nothing, but the
 // name and the attributes are no longer valid.
-func (s *xmlScanner) text() []byte {
+func (s *Scanner) Text() []byte {
 	if s.selfClosed {
 		return nil
 	}
@@ -262,15 +267,15 @@ func (s *xmlScanner) text() []byte {
 }
 
 // push notes an element that began.
-func (s *xmlScanner) push(name []byte) {
+func (s *Scanner) push(name []byte) {
 	s.opens = append(s.opens, len(s.open))
 	s.open = append(s.open, name...)
 }
 
 // top returns the name of the innermost element.
-func (s *xmlScanner) top() []byte { return s.open[s.opens[len(s.opens)-1]:] }
+func (s *Scanner) top() []byte { return s.open[s.opens[len(s.opens)-1]:] }
 
-func (s *xmlScanner) pop() {
+func (s *Scanner) pop() {
 	last := len(s.opens) - 1
 	s.open, s.opens = s.open[:s.opens[last]], s.opens[:last]
 }

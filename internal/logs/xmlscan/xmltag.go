@@ -1,4 +1,4 @@
-package eventlog
+package xmlscan
 
 import (
 	"bytes"
@@ -90,16 +90,16 @@ func skipXMLSpace(text []byte, i int) int {
 }
 
 // parseStart reads the tag that begins an element.
-func (s *xmlScanner) parseStart(text []byte) (int, error) {
+func (s *Scanner) parseStart(text []byte) (int, error) {
 	end, err := xmlName(text, 1)
 	if err != nil {
 		return 0, err
 	}
 	whole := text[1:end]
-	if s.name, err = local(whole); err != nil {
+	if s.Name, err = local(whole); err != nil {
 		return 0, err
 	}
-	s.attrs, s.scratch = s.attrs[:0], s.scratch[:0]
+	s.Attrs, s.scratch = s.Attrs[:0], s.scratch[:0]
 	for i := end; ; {
 		if i = skipXMLSpace(text, i); i == len(text) {
 			return 0, errMore
@@ -126,44 +126,44 @@ func (s *xmlScanner) parseStart(text []byte) (int, error) {
 }
 
 // parseAttr reads the attribute that begins at i, and returns its end.
-func (s *xmlScanner) parseAttr(text []byte, i int) (int, error) {
+func (s *Scanner) parseAttr(text []byte, i int) (int, error) {
 	end, err := xmlName(text, i)
 	if err != nil {
 		return 0, err
 	}
-	var a xmlAttr
-	if a.name, err = local(text[i:end]); err != nil {
+	var a Attr
+	if a.Name, err = local(text[i:end]); err != nil {
 		return 0, err
 	}
 	if i = skipXMLSpace(text, end); i == len(text) {
 		return 0, errMore
 	}
 	if text[i] != '=' {
-		return 0, fmt.Errorf("the attribute %s has no value", a.name)
+		return 0, fmt.Errorf("the attribute %s has no value", a.Name)
 	}
 	if i = skipXMLSpace(text, i+1); i == len(text) {
 		return 0, errMore
 	}
 	quote := text[i]
 	if quote != '"' && quote != '\'' {
-		return 0, fmt.Errorf("the value of the attribute %s is not in quotes", a.name)
+		return 0, fmt.Errorf("the value of the attribute %s is not in quotes", a.Name)
 	}
 	n := bytes.IndexByte(text[i+1:], quote)
 	if n < 0 {
 		return 0, errMore
 	}
-	a.value = text[i+1 : i+1+n]
-	if !isPlain(a.value) {
-		if bytes.IndexByte(a.value, '<') >= 0 {
-			return 0, fmt.Errorf("the value of the attribute %s has a <: is a quote missing? Otherwise write &lt;", a.name)
+	a.Value = text[i+1 : i+1+n]
+	if !isPlain(a.Value) {
+		if bytes.IndexByte(a.Value, '<') >= 0 {
+			return 0, fmt.Errorf("the value of the attribute %s has a <: is a quote missing? Otherwise write &lt;", a.Name)
 		}
 		from := len(s.scratch)
-		if s.scratch, err = appendText(s.scratch, a.value); err != nil {
+		if s.scratch, err = appendText(s.scratch, a.Value); err != nil {
 			return 0, err
 		}
-		a.value = s.scratch[from:]
+		a.Value = s.scratch[from:]
 	}
-	s.attrs = append(s.attrs, a)
+	s.Attrs = append(s.Attrs, a)
 	return i + n + 2, nil
 }
 
@@ -178,7 +178,7 @@ func isPlain(value []byte) bool {
 }
 
 // parseEnd reads the tag that ends an element.
-func (s *xmlScanner) parseEnd(text []byte) (int, error) {
+func (s *Scanner) parseEnd(text []byte) (int, error) {
 	if len(text) < 3 {
 		return 0, errMore
 	}

@@ -1,4 +1,4 @@
-package eventlog
+package xmlscan
 
 import (
 	"encoding/xml"
@@ -16,21 +16,21 @@ var errTooLong = errors.New("too long")
 // scanAll writes down what the scanner reads: beginnings with their attributes and lines, and ends.
 func scanAll(r io.Reader) (string, error) {
 	var out strings.Builder
-	s := newXMLScanner(r, scanLimits{Token: 1 << 20, TooLong: errTooLong, Comments: 1 << 20})
+	s := New(r, Limits{Token: 1 << 20, TooLong: errTooLong, Comments: 1 << 20})
 	for {
-		token, err := s.next()
+		token, err := s.Next()
 		switch {
 		case errors.Is(err, io.EOF):
 			return out.String(), nil
 		case err != nil:
 			return out.String(), err
-		case token == xmlEnd:
+		case token == End:
 			out.WriteString("/ ")
 			continue
 		}
-		fmt.Fprintf(&out, "%s@%d", s.name, s.line)
-		for _, a := range s.attrs {
-			fmt.Fprintf(&out, " %s=%q", a.name, a.value)
+		fmt.Fprintf(&out, "%s@%d", s.Name, s.Line)
+		for _, a := range s.Attrs {
+			fmt.Fprintf(&out, " %s=%q", a.Name, a.Value)
 		}
 		out.WriteString(" ")
 	}
@@ -101,7 +101,7 @@ func TestXMLScanner(t *testing.T) {
 
 func TestLimits(t *testing.T) {
 	first := func(text string) error {
-		_, err := newXMLScanner(iotest.OneByteReader(strings.NewReader(text)), scanLimits{Token: 100, TooLong: errTooLong, Comments: 2}).next()
+		_, err := New(iotest.OneByteReader(strings.NewReader(text)), Limits{Token: 100, TooLong: errTooLong, Comments: 2}).Next()
 		return err
 	}
 	long := strings.Repeat("x", 200)
@@ -113,7 +113,7 @@ func TestLimits(t *testing.T) {
 	if err := first("<!-- --><?a?><a/>"); err != nil {
 		t.Errorf("two comments: %v", err)
 	}
-	var syntax *xmlError
+	var syntax *Error
 	if err := first("<!-- --><?a?><!-- --><a/>"); !errors.As(err, &syntax) {
 		t.Errorf("three comments: %v", err)
 	}
