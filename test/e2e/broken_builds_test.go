@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,16 +18,12 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/broken"
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 // brokenBinary builds a spex that can break its promises. It builds only once, at the first call.
 var brokenBinary = sync.OnceValues(func() (string, error) {
-	path := filepath.Join(filepath.Dir(binary), "spex-broken")
-	build := exec.Command("go", "build", "-tags", "spexbroken", "-o", path, "github.com/spexio/spex/cmd/spex")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build spex that can be broken: %w\n%s", err, out)
-	}
-	return path, nil
+	return launch.Program(context.Background(), "", filepath.Join(filepath.Dir(binary), "spex-broken"), "spexbroken")
 })
 
 // breakCase is a broken promise, the faults under which it shows, and the checks that must find it.
@@ -306,12 +301,12 @@ func (r *drillRun) pauseLeaders(n int) {
 	r.t.Helper()
 	for range n {
 		nd := r.s.busiest()
-		if err := nd.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		if err := nd.Signal(syscall.SIGSTOP); err != nil {
 			r.t.Fatal(err)
 		}
 		// Meanwhile, reads for the paused node wait in its sockets.
 		r.writes(150)
-		if err := nd.cmd.Process.Signal(syscall.SIGCONT); err != nil {
+		if err := nd.Signal(syscall.SIGCONT); err != nil {
 			r.t.Fatal(err)
 		}
 		r.writes(100)

@@ -129,7 +129,7 @@ func killInInstalls(t *testing.T, seed uint64) {
 	load := startChaosLoad(a, seed)
 	away := a.leading()[2]
 	a.signal(away, syscall.SIGKILL)
-	<-away.done
+	<-away.Done()
 	a.fillLog(12_000) // of 8 KiB each: 1.5 times the log after which a shard takes a snapshot
 	killed := fault{name: "kill-in-install", what: "SIGKILL of a follower that gets a snapshot of 96 MB, or goes on with what it has of it"}
 	for _, w := range installWindows {
@@ -143,7 +143,7 @@ func killInInstalls(t *testing.T, seed uint64) {
 		a.start(away)
 		wait(time.Duration(100+rng.IntN(1500)) * time.Millisecond)
 		a.signal(away, syscall.SIGKILL)
-		<-away.done
+		<-away.Done()
 		p.recordFault(t, killed, begin)
 	}
 	begin := time.Now()
@@ -165,7 +165,7 @@ const rebuildWindow = "cluster/damaged-replica-deleted"
 // killInRebuild deletes the state of a node's only shard. The node deletes the rest of the replica, dies, and is started again.
 func (a *arena) killInRebuild(nd *node) {
 	a.signal(nd, syscall.SIGKILL)
-	<-nd.done
+	<-nd.Done()
 	if err := os.RemoveAll(filepath.Join(nd.dir, "raft", "groups", "0001", "state")); err != nil {
 		a.t.Fatal(err)
 	}
@@ -206,7 +206,7 @@ func (a *arena) dieAt(nd *node, point string, hit int) {
 	nd.binary, nd.env = path, []string{fmt.Sprintf("%s=%s=kill@%d", failpoint.EnvPoints, point, hit), failpoint.EnvDir + "=" + v.markers}
 	a.start(nd)
 	select {
-	case <-nd.done:
+	case <-nd.Done():
 	case <-time.After(60 * time.Second):
 		t.Fatalf("%s has not reached the failpoint %s", nd.name, point)
 	}

@@ -109,7 +109,7 @@ func (r *round) killNodes(nodes ...*node) func() {
 		r.a.signal(nd, syscall.SIGKILL)
 	}
 	for _, nd := range nodes {
-		<-nd.done
+		<-nd.Done()
 	}
 	r.note("killed %s", names(nodes))
 	return r.a.revive

@@ -39,7 +39,7 @@ func TestCyclesLeaveNothingBehind(t *testing.T) {
 		wait(20 * time.Second)
 		all := map[*node]usage{}
 		for _, nd := range a.nodes {
-			u, err := usageOf(nd.cmd.Process.Pid)
+			u, err := usageOf(nd.Pid())
 			if err != nil {
 				t.Fatal(err)
 			}

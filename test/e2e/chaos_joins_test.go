@@ -33,11 +33,11 @@ func (r *round) strangerNode(name string, args ...string) *node {
 
 // killStranger kills a node of another cluster and returns its log.
 func (r *round) killStranger(nd *node) string {
-	if !nd.running() {
-		r.a.t.Errorf("%s ended before the test killed it: %v", nd.name, nd.err)
+	if !nd.Running() {
+		r.a.t.Errorf("%s ended before the test killed it: %v", nd.name, nd.Err())
 	} else {
 		r.a.signal(nd, syscall.SIGKILL)
-		<-nd.done
+		<-nd.Done()
 	}
 	text, err := os.ReadFile(filepath.Join(r.a.dir, nd.name+".log"))
 	if err != nil {

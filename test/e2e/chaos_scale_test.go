@@ -68,7 +68,7 @@ func TestChaosScale(t *testing.T) {
 		r.disturb(1)
 		wait(time.Duration(r.rng.IntN(3000)) * time.Millisecond)
 		// A node that has left can no longer be killed.
-		if slices.ContainsFunc(leaving, (*node).running) {
+		if slices.ContainsFunc(leaving, (*node).Running) {
 			r.strike(newStrike(r.rng, killLeaving(leaving)))
 		}
 	}
@@ -79,13 +79,12 @@ func TestChaosScale(t *testing.T) {
 	}
 	for _, nd := range leaving {
 		select {
-		case <-nd.done:
-			r.note("%s has ended: %v", nd.name, nd.err)
+		case <-nd.Done():
+			r.note("%s has ended: %v", nd.name, nd.Err())
 			r.a.checkRemoved(nd)
 		case <-time.After(60 * time.Second):
 			t.Errorf("%s was removed, but its process has not ended after 60 s", nd.name)
-			_ = nd.cmd.Process.Kill()
-			<-nd.done
+			nd.Kill()
 		}
 	}
 	r.awaitSettled()
@@ -116,11 +115,10 @@ func (r *round) disturb(times int) {
 func killLeaving(leaving []*node) fault {
 	return fault{name: "kill-leaving", what: "SIGKILL of a node that is being decommissioned", min: second / 2, max: 2 * second, inject: func(r *round, _ time.Duration) func() {
 		nd := leaving[r.rng.IntN(len(leaving))]
-		if !nd.running() {
+		if !nd.Running() {
 			nd = leaving[(slices.Index(leaving, nd)+1)%len(leaving)] // there are two
 		}
-		_ = nd.cmd.Process.Kill() // it may just have ended
-		<-nd.done
+		nd.Kill() // it may just have ended
 		r.note("killed %s, which leaves", nd.name)
 		return func() {
 			r.a.address(nd)
@@ -128,8 +126,8 @@ func killLeaving(leaving []*node) fault {
 			select {
 			case <-nd.ready:
 				r.note("%s is back", nd.name)
-			case <-nd.done:
-				r.note("%s has ended again: %v", nd.name, nd.err)
+			case <-nd.Done():
+				r.note("%s has ended again: %v", nd.name, nd.Err())
 			case <-time.After(90 * time.Second):
 				r.a.t.Fatalf("%s is neither ready nor has it ended as a removed node", nd.name)
 			}

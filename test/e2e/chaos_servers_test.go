@@ -193,7 +193,7 @@ func (a *arena) cut(cuts ...cut) {
 
 func (a *arena) signal(nd *node, sig syscall.Signal) {
 	a.t.Helper()
-	if err := nd.cmd.Process.Signal(sig); err != nil {
+	if err := nd.Signal(sig); err != nil {
 		a.t.Fatalf("%s to %s: %v", sig, nd.name, err)
 	}
 }
@@ -203,7 +203,7 @@ func (a *arena) revive() {
 	a.t.Helper()
 	var started []*node
 	for _, nd := range a.nodes {
-		if !nd.running() {
+		if !nd.Running() {
 			a.address(nd)
 			a.start(nd)
 			started = append(started, nd)
@@ -218,8 +218,8 @@ func (a *arena) revive() {
 func (a *arena) checkAlive() {
 	a.t.Helper()
 	for _, nd := range a.nodes {
-		if !nd.running() {
-			a.t.Fatalf("%s ended unexpectedly: %v", nd.name, nd.err)
+		if !nd.Running() {
+			a.t.Fatalf("%s ended unexpectedly: %v", nd.name, nd.Err())
 		}
 	}
 }

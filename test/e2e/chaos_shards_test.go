@@ -157,7 +157,7 @@ func (s *splitting) reached(nd *node, stage string) (time.Time, bool) {
 	marker := filepath.Join(s.markers(nd), failpoint.MarkerFile(stage))
 	text, _ := os.ReadFile(marker)
 	info, err := os.Stat(marker)
-	if err != nil || !strings.HasSuffix(string(text), fmt.Sprintf(" pid %d\n", nd.cmd.Process.Pid)) {
+	if err != nil || !strings.HasSuffix(string(text), fmt.Sprintf(" pid %d\n", nd.Pid())) {
 		return time.Time{}, false
 	}
 	return info.ModTime(), true
@@ -178,7 +178,7 @@ func (s *splitting) throughAllStages(tend func(*node)) {
 		split := s.a.startSpex("cluster", "shards", fmt.Sprint(s.shards), "--wait", "--within", "2m")
 		done := make(chan result, 1)
 		go func() { done <- split.wait() }()
-		for len(done) == 0 || slices.ContainsFunc(s.a.nodes, func(nd *node) bool { return !nd.running() }) {
+		for len(done) == 0 || slices.ContainsFunc(s.a.nodes, func(nd *node) bool { return !nd.Running() }) {
 			for _, nd := range s.a.nodes {
 				tend(nd)
 			}
@@ -193,8 +193,7 @@ func (s *splitting) throughAllStages(tend func(*node)) {
 // rearm starts the nodes again with the stages that are left. They may still reach the others, for example while they catch up.
 func (s *splitting) rearm() {
 	for _, nd := range s.a.nodes {
-		_ = nd.cmd.Process.Kill() // fails if it has died meanwhile
-		<-nd.done
+		nd.Kill()
 		s.arm(nd)
 	}
 	s.a.revive()
@@ -202,12 +201,12 @@ func (s *splitting) rearm() {
 
 // reviveDead starts a node again that has died at a stage.
 func (s *splitting) reviveDead(nd *node) {
-	if nd.running() {
+	if nd.Running() {
 		return
 	}
 	stages := slices.DeleteFunc(splitStages(), func(stage string) bool { _, hit := s.reached(nd, stage); return !hit })
 	if len(stages) == 0 {
-		s.a.t.Fatalf("%s ended, but at no stage of a split: %v", nd.name, nd.err)
+		s.a.t.Fatalf("%s ended, but at no stage of a split: %v", nd.name, nd.Err())
 	}
 	for _, stage := range stages {
 		(&victim{node: nd, window: window{name: stage, action: "kill"}, markers: s.markers(nd)}).checkDeath(s.a.t)

@@ -307,8 +307,8 @@ func (r *round) check() *drill.Verdict {
 	}
 	for _, nd := range r.a.nodes {
 		select {
-		case <-nd.done:
-			if code := nd.cmd.ProcessState.ExitCode(); code != 0 {
+		case <-nd.Done():
+			if code := nd.State().ExitCode(); code != 0 {
 				t.Errorf("%s: exit status %d after SIGTERM", nd.name, code)
 			}
 		case <-time.After(30 * time.Second):

@@ -51,7 +51,7 @@ func (w window) timedRound(t *testing.T, round int) {
 		}
 	}
 	select {
-	case <-v.done:
+	case <-v.Done():
 		v.revive(t, s)
 	case <-time.After(30 * time.Second):
 		t.Fatalf("%s did not reach the failpoint", v.name)

@@ -239,7 +239,7 @@ func (w *witness) noteFaults() (wrong []string) {
 				wrong = append(wrong, fmt.Sprintf("%s: %s", nd.name, kind))
 			}
 		}
-		pid, state := agentChild(nd.cmd.Process.Pid)
+		pid, state := agentChild(nd.Pid())
 		note(drill.Kill, pid != 0 && w.pids[nd] != 0 && w.pids[nd] != pid)
 		note(drill.Pause, state == "T")
 		note(drill.Isolate, w.cut(nd))

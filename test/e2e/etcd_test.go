@@ -9,12 +9,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 // etcdBinary returns the path of etcd, or "" if it is not installed.
@@ -38,7 +39,7 @@ type etcdMember struct {
 	name, url string
 	args      []string
 	log       string
-	cmd       *exec.Cmd
+	*launch.Process
 }
 
 func startEtcd(t *testing.T, path string) *etcd {
@@ -67,28 +68,15 @@ func startEtcd(t *testing.T, path string) *etcd {
 
 func (e *etcd) start(m *etcdMember) {
 	e.t.Helper()
-	log, err := os.OpenFile(m.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
+	var err error
+	if m.Process, err = launch.Start(exec.Command(e.path, m.args...), launch.Options{Log: m.log}); err != nil {
 		e.t.Fatal(err)
 	}
-	defer log.Close()
-	m.cmd = exec.Command(e.path, m.args...)
-	m.cmd.Stdout, m.cmd.Stderr = log, log
-	if err := m.cmd.Start(); err != nil {
-		e.t.Fatal(err)
-	}
-}
-
-func (e *etcd) kill(m *etcdMember) {
-	_ = m.cmd.Process.Kill()
-	_ = m.cmd.Wait()
 }
 
 func (e *etcd) cleanup() {
 	for _, m := range e.members {
-		if m.cmd != nil && m.cmd.ProcessState == nil {
-			e.kill(m)
-		}
+		m.Kill()
 	}
 	e.http.CloseIdleConnections()
 }
@@ -173,7 +161,7 @@ func etcdFailovers(t *testing.T, path string, n int) times {
 		dead := e.leader()
 		var probes []ackProbe
 		begin := time.Now()
-		e.kill(dead)
+		dead.Kill()
 		for _, m := range e.members {
 			if m != dead {
 				probes = append(probes, ackProbe{name: "etcd " + m.name, write: func(ctx context.Context) error { return e.put(ctx, m) }})

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 // window is one place in the code where a node dies.
@@ -89,15 +89,7 @@ var windows = []window{
 
 // failpointBinary builds a spex with failpoints. It builds only once, at the first call.
 var failpointBinary = sync.OnceValues(func() (string, error) {
-	if path := os.Getenv("SPEX_E2E_FAILPOINTS"); path != "" {
-		return path, nil
-	}
-	path := filepath.Join(filepath.Dir(binary), "spex-failpoints")
-	build := exec.Command("go", "build", "-tags", "failpoints", "-o", path, "github.com/spexio/spex/cmd/spex")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build spex with failpoints: %w\n%s", err, out)
-	}
-	return path, nil
+	return launch.Program(context.Background(), os.Getenv("SPEX_E2E_FAILPOINTS"), filepath.Join(filepath.Dir(binary), "spex-failpoints"), "failpoints")
 })
 
 // TestFailpoint kills a node in each window, starts it again without failpoints, and checks the
@@ -184,15 +176,15 @@ func (w window) arm(t *testing.T, s *servers, round int) *victim {
 func (v *victim) checkDeath(t *testing.T) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(v.markers, failpoint.MarkerFile(v.window.name)))
-	if want := fmt.Sprintf(" pid %d\n", v.cmd.Process.Pid); err != nil || !strings.HasSuffix(string(text), want) {
-		t.Fatalf("%s ended (%v), but not in the window: marker %q, %v, want %q", v.name, v.err, text, err, want)
+	if want := fmt.Sprintf(" pid %d\n", v.Pid()); err != nil || !strings.HasSuffix(string(text), want) {
+		t.Fatalf("%s ended (%v), but not in the window: marker %q, %v, want %q", v.name, v.Err(), text, err, want)
 	}
-	status := v.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	status := v.State().Sys().(syscall.WaitStatus)
 	switch {
 	case v.window.action == "kill" && (!status.Signaled() || status.Signal() != syscall.SIGKILL):
-		t.Fatalf("%s ended with %v, want SIGKILL", v.name, v.err)
+		t.Fatalf("%s ended with %v, want SIGKILL", v.name, v.Err())
 	case v.window.action == "error" && status.ExitStatus() != 3:
-		t.Fatalf("%s ended with %v, want exit status 3", v.name, v.err)
+		t.Fatalf("%s ended with %v, want exit status 3", v.name, v.Err())
 	}
 }
 
@@ -268,7 +260,7 @@ func (w window) round(t *testing.T, round int) {
 func (v *victim) awaitForming(t *testing.T, s *servers) (died bool) {
 	t.Helper()
 	select {
-	case <-v.done:
+	case <-v.Done():
 		v.revive(t, s)
 		died = true
 	case line := <-v.ready:
@@ -279,7 +271,7 @@ func (v *victim) awaitForming(t *testing.T, s *servers) (died bool) {
 	for _, nd := range s.nodes {
 		if nd == v.node && !died {
 			select {
-			case <-v.done: // the node became ready, and then died
+			case <-v.Done(): // the node became ready, and then died
 				v.revive(t, s)
 				died = true
 			case <-v.ready:
@@ -298,7 +290,7 @@ func (v *victim) awaitDeath(t *testing.T, s *servers, load *walkers, steps int64
 	goal, deadline := load.steps.Load()+steps, time.Now().Add(60*time.Second)
 	for load.steps.Load() < goal && time.Now().Before(deadline) {
 		select {
-		case <-v.done:
+		case <-v.Done():
 			// The other nodes must continue to serve.
 			load.await(t, 200, 30*time.Second)
 			v.revive(t, s)
@@ -325,7 +317,7 @@ func (v *victim) fillLog(t *testing.T, s *servers) {
 		work.Go(func() {
 			for k := range limit / writers {
 				select {
-				case <-v.done:
+				case <-v.Done():
 					return
 				default:
 				}

@@ -214,10 +214,7 @@ func fullDisks(t *testing.T) {
 	}
 	t.Cleanup(func() {
 		for _, nd := range s.nodes {
-			if nd.running() {
-				_ = nd.cmd.Process.Kill()
-				<-nd.done
-			}
+			nd.Kill()
 			_ = syscall.Unmount(nd.dir, 0)
 		}
 	})
@@ -281,8 +278,8 @@ func fullDisks(t *testing.T) {
 	select {
 	case line := <-full.ready:
 		t.Fatalf("a node without room became ready: %q", line)
-	case <-full.done:
-		t.Fatalf("a node without room ended instead of waiting: %v", full.err)
+	case <-full.Done():
+		t.Fatalf("a node without room ended instead of waiting: %v", full.Err())
 	default:
 	}
 	freeDisk(t, full)

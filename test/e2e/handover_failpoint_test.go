@@ -202,7 +202,7 @@ func (m *moving) groupsLedBy(t *testing.T, nd *node) (groups []int) {
 func (m *moving) awaitDeath(t *testing.T, v *node) {
 	t.Helper()
 	select {
-	case <-v.done:
+	case <-v.Done():
 	case <-time.After(60 * time.Second):
 		t.Fatalf("%s has not reached the failpoint %s", v.name, m.window)
 	}

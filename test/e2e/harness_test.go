@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -24,6 +23,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/freeport"
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 // binary is the path of the spex that TestMain has built.
@@ -57,10 +57,8 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	binary = filepath.Join(dir, "spex")
-	build := exec.Command("go", "build", "-o", binary, "github.com/spexio/spex/cmd/spex")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build spex: %v\n%s", err, out)
+	if binary, err = launch.Program(context.Background(), "", filepath.Join(dir, "spex")); err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	code := m.Run()
@@ -94,10 +92,9 @@ type node struct {
 	startProcess func(*exec.Cmd) error
 	processEnded func()
 
-	cmd   *exec.Cmd
-	ready chan string   // receives the line that reports the node as ready
-	done  chan struct{} // closed when the process has ended
-	err   error         // of Wait, after done
+	// Process is the last run of the node, and nil before the first.
+	*launch.Process
+	ready chan string // receives the line that reports the node as ready
 }
 
 // servers are the nodes of one cluster.
@@ -162,10 +159,7 @@ func freePorts(t *testing.T, n int) []string {
 
 func (s *servers) cleanup() {
 	for _, nd := range s.nodes {
-		if nd.running() {
-			_ = nd.cmd.Process.Kill()
-			<-nd.done
-		}
+		nd.Kill()
 	}
 	if s.t.Failed() {
 		s.t.Logf("the logs of the servers are in %s", s.dir)
@@ -174,55 +168,27 @@ func (s *servers) cleanup() {
 	_ = os.RemoveAll(s.dir)
 }
 
-func (nd *node) running() bool {
-	if nd.cmd == nil {
-		return false
-	}
-	select {
-	case <-nd.done:
-		return false
-	default:
-		return true
-	}
-}
-
 // start starts the process of a node. The log is appended to NAME.log.
 func (s *servers) start(nd *node) {
 	s.t.Helper()
-	log, err := os.OpenFile(filepath.Join(s.dir, nd.name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	defer log.Close()
 	cmd := exec.Command(cmp.Or(nd.binary, binary), nd.args...)
 	cmd.Env = append(os.Environ(), nd.env...)
-	cmd.Stderr = log
-	stdout, err := cmd.StdoutPipe()
+	ready := make(chan string, 1)
+	p, err := launch.Start(cmd, launch.Options{Log: filepath.Join(s.dir, nd.name+".log"), Line: offer(ready), Start: nd.startProcess, Ended: nd.processEnded})
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	begin := cmd.Start
-	if nd.startProcess != nil {
-		begin = func() error { return nd.startProcess(cmd) }
-	}
-	if err := begin(); err != nil {
-		s.t.Fatal(err)
-	}
-	nd.cmd, nd.ready, nd.done = cmd, make(chan string, 1), make(chan struct{})
-	go func() {
-		defer close(nd.done)
-		lines := bufio.NewScanner(stdout)
-		for lines.Scan() {
-			select {
-			case nd.ready <- lines.Text():
-			default:
-			}
+	nd.Process, nd.ready = p, ready
+}
+
+// offer returns a function that sends a line to the channel, or drops it if the channel is full.
+func offer(lines chan<- string) func(string) {
+	return func(line string) {
+		select {
+		case lines <- line:
+		default:
 		}
-		nd.err = cmd.Wait()
-		if nd.processEnded != nil {
-			nd.processEnded()
-		}
-	}()
+	}
 }
 
 func (s *servers) awaitReady(nd *node, patience time.Duration) {
@@ -232,8 +198,8 @@ func (s *servers) awaitReady(nd *node, patience time.Duration) {
 		if !strings.Contains(line, "ready") || !strings.Contains(line, nd.client) {
 			s.t.Fatalf("%s printed %q", nd.name, line)
 		}
-	case <-nd.done:
-		s.t.Fatalf("%s ended before it was ready: %v", nd.name, nd.err)
+	case <-nd.Done():
+		s.t.Fatalf("%s ended before it was ready: %v", nd.name, nd.Err())
 	case <-time.After(patience):
 		s.t.Fatalf("%s is not ready after %s", nd.name, patience)
 	}
@@ -242,24 +208,27 @@ func (s *servers) awaitReady(nd *node, patience time.Duration) {
 // kill ends the process with SIGKILL, so that it cannot shut down.
 func (s *servers) kill(nd *node) {
 	s.t.Helper()
-	if err := nd.cmd.Process.Signal(syscall.SIGKILL); err != nil {
+	if err := nd.Signal(syscall.SIGKILL); err != nil {
 		s.t.Fatal(err)
 	}
-	<-nd.done
+	<-nd.Done()
 }
 
 // terminate stops the process with SIGTERM, and returns its exit status.
 func (s *servers) terminate(nd *node, patience time.Duration) int {
 	s.t.Helper()
-	if err := nd.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		s.t.Fatal(err)
+	if err := nd.Stop(syscall.SIGTERM, patience); err != nil {
+		s.t.Fatalf("%s: %v", nd.name, err)
 	}
-	select {
-	case <-nd.done:
-	case <-time.After(patience):
-		s.t.Fatalf("%s has not stopped %s after SIGTERM", nd.name, patience)
+	return nd.State().ExitCode()
+}
+
+// stopWell stops a process with a signal, and checks that it ends with exit status 0.
+func stopWell(t *testing.T, p *launch.Process, signal syscall.Signal) {
+	t.Helper()
+	if err := errors.Join(p.Stop(signal, time.Minute), p.Err()); err != nil {
+		t.Errorf("stop: %v", err)
 	}
-	return nd.cmd.ProcessState.ExitCode()
 }
 
 // checkRemoved checks that a node ended because it learned of its removal from the cluster, and for
@@ -270,8 +239,8 @@ func (s *servers) checkRemoved(nd *node) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if code := nd.cmd.ProcessState.ExitCode(); code != 3 || !strings.Contains(string(text), "was removed from the cluster") {
-		s.t.Fatalf("%s ended with %v, want exit status 3 and a log line about its removal", nd.name, nd.err)
+	if code := nd.State().ExitCode(); code != 3 || !strings.Contains(string(text), "was removed from the cluster") {
+		s.t.Fatalf("%s ended with %v, want exit status 3 and a log line about its removal", nd.name, nd.Err())
 	}
 }
 

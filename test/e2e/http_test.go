@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 // TestPythonExample runs the programs of the documentation with the installed python3 against `spex
@@ -24,29 +26,22 @@ func TestPythonExample(t *testing.T) {
 	defer cancel()
 	dev := exec.CommandContext(ctx, binary, "dev", "--nodes", "3", "--shards", "2", "--listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0")
 	dev.Stderr = os.Stderr
-	out, err := dev.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := dev.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = dev.Process.Signal(syscall.SIGTERM)
-		if err := dev.Wait(); err != nil {
-			t.Errorf("spex dev: %v", err)
+	named := make(chan string, 3)
+	p := launch.StartFor(t, dev, launch.Options{Line: func(line string) {
+		if _, rest, ok := strings.Cut(line, addr); ok {
+			offer(named)(addr + strings.TrimSpace(rest))
 		}
-	}()
+	}})
+	defer stopWell(t, p, syscall.SIGTERM)
 	var urls []string
-	for in := bufio.NewScanner(out); len(urls) < 3 && in.Scan(); {
-		if _, rest, ok := strings.Cut(in.Text(), addr); ok {
-			urls = append(urls, addr+strings.TrimSpace(rest))
+	for len(urls) < 3 {
+		select {
+		case url := <-named:
+			urls = append(urls, url)
+		case <-p.Done():
+			t.Fatalf("spex dev named %d addresses for HTTP: %q", len(urls), urls)
 		}
 	}
-	if len(urls) != 3 {
-		t.Fatalf("spex dev named %d addresses for HTTP: %q", len(urls), urls)
-	}
-	go func() { _, _ = io.Copy(io.Discard, out) }() // ends with the process
 	for i, args := range [][]string{{urls[0]}, {urls[2]}} {
 		begin := time.Now()
 		cmd := exec.CommandContext(ctx, "python3", append([]string{"../../docs/examples/python/spex_example.py"}, args...)...)

@@ -78,9 +78,9 @@ func hungDisk(t *testing.T) {
 	}
 	t.Logf("other leaders after %s", time.Since(hung).Round(time.Millisecond))
 	select {
-	case <-v.done:
-		if code := v.cmd.ProcessState.ExitCode(); code != 3 {
-			t.Fatalf("%s ended with %v, want exit status 3", v.name, v.err)
+	case <-v.Done():
+		if code := v.State().ExitCode(); code != 3 {
+			t.Fatalf("%s ended with %v, want exit status 3", v.name, v.Err())
 		}
 	case <-time.After(20 * time.Second):
 		t.Fatalf("%s still runs, although a write has hung for %s", v.name, time.Since(hung))

@@ -172,11 +172,11 @@ func TestIngestFollowsALogThroughKills(t *testing.T) {
 	await("waiting_steps", func(v float64) bool { return v == 0 })
 
 	// The stopped server gets these steps, and ingest no answer.
-	l.must(s.nodes[0].cmd.Process.Signal(syscall.SIGSTOP))
+	l.must(s.nodes[0].Signal(syscall.SIGSTOP))
 	l.write(300)
 	await("waiting_steps", some)
 	kill(ingest)
-	l.must(s.nodes[0].cmd.Process.Signal(syscall.SIGCONT))
+	l.must(s.nodes[0].Signal(syscall.SIGCONT))
 	s.spex("cluster", "shards", "12", "--wait") // the new shards get the steps that ingest reads again
 	l.write(100)
 	l.rename()

@@ -100,7 +100,7 @@ func (l *memoryLoad) String() string {
 // residentPeak returns the most memory that the process of a node had, in MiB.
 func residentPeak(t *testing.T, nd *node) int {
 	t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", nd.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", nd.Pid()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,8 +125,8 @@ func TestServersLiveWithLittleMemory(t *testing.T) {
 		t.Helper()
 		peaks := make([]int, len(s.nodes))
 		for i, nd := range s.nodes {
-			if !nd.running() {
-				t.Fatalf("%s ended: %v", nd.name, nd.err)
+			if !nd.Running() {
+				t.Fatalf("%s ended: %v", nd.name, nd.Err())
 			}
 			peaks[i] = residentPeak(t, nd)
 			if peaks[i] >= *memoryLimit {

@@ -73,7 +73,7 @@ func TestFailpointMoving(t *testing.T) {
 			m.deaths = 0
 			for _, nd := range m.nodes { // restarted, because a process counts the hits of its failpoint
 				m.arm(t, nd)
-				if nd.running() {
+				if nd.Running() {
 					m.terminate(nd, 20*time.Second)
 				}
 				m.start(nd)
@@ -134,7 +134,7 @@ func (m *moving) arm(t *testing.T, nodes ...*node) {
 func (m *moving) reviveDead(t *testing.T) {
 	t.Helper()
 	for _, nd := range m.nodes {
-		if nd.running() {
+		if nd.Running() {
 			continue
 		}
 		v := &victim{node: nd, window: window{name: m.window, action: "kill"}, markers: m.markers(nd)}

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 // fullPipe returns the writing end of a pipe that is full and that nobody reads.
@@ -52,35 +54,21 @@ func brokenPipe(t *testing.T) *os.File {
 }
 
 // startInto starts spex with both outputs going to one file, and kills it at the end of the test.
-func startInto(t *testing.T, out *os.File, env []string, args ...string) *exec.Cmd {
+func startInto(t *testing.T, out *os.File, env []string, args ...string) *launch.Process {
 	t.Helper()
 	cmd := exec.Command(binary, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), env...), out, out
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Process.Kill() })
-	return cmd
+	return launch.StartFor(t, cmd, launch.Options{})
 }
 
 // endsWith sends a signal, and checks the exit status.
-func endsWith(t *testing.T, cmd *exec.Cmd, signal syscall.Signal, want int) {
+func endsWith(t *testing.T, p *launch.Process, signal syscall.Signal, want int) {
 	t.Helper()
-	if err := cmd.Process.Signal(signal); err != nil {
+	if err := p.Stop(signal, 12*time.Second); err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		_ = cmd.Wait()
-	}()
-	select {
-	case <-ended:
-	case <-time.After(12 * time.Second):
-		t.Fatalf("it has not ended 12 s after %s", signal)
-	}
-	if got := cmd.ProcessState.ExitCode(); got != want {
-		t.Errorf("exit status %d after %s (%s), want %d", got, signal, cmd.ProcessState, want)
+	if got := p.State().ExitCode(); got != want {
+		t.Errorf("exit status %d after %s (%s), want %d", got, signal, p.State(), want)
 	}
 }
 
@@ -101,7 +89,7 @@ func TestNobodyReadsTheLog(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			ports := freePorts(t, 3)
-			cmd := startInto(t, tc.pipe(t), nil, "server", "--name", "n1", "--data-dir", t.TempDir(), "--listen", ports[0], "--peer-listen", ports[1],
+			server := startInto(t, tc.pipe(t), nil, "server", "--name", "n1", "--data-dir", t.TempDir(), "--listen", ports[0], "--peer-listen", ports[1],
 				"--gossip", ports[2], "--expect", "1", "--replicas", "1", "--shards", "2", "--log-level", "debug")
 			spec := filepath.Join(t.TempDir(), "spec.yaml")
 			if err := os.WriteFile(spec, []byte(pingPong), 0o644); err != nil {
@@ -117,7 +105,7 @@ func TestNobodyReadsTheLog(t *testing.T) {
 					t.Fatalf("spex %s: exit status %d: %s", strings.Join(args, " "), r.code, r.stderr)
 				}
 			}
-			endsWith(t, cmd, tc.end, tc.code)
+			endsWith(t, server, tc.end, tc.code)
 		})
 	}
 }
@@ -129,11 +117,11 @@ func TestDevCleansUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			addr, dir := freePorts(t, 1)[0], t.TempDir()
-			cmd := startInto(t, pipe(t), []string{"TMPDIR=" + dir}, "dev", "--demo", "--nodes", "1", "--shards", "1", "--listen", addr, "--http-listen", "")
+			dev := startInto(t, pipe(t), []string{"TMPDIR=" + dir}, "dev", "--demo", "--nodes", "1", "--shards", "1", "--listen", addr, "--http-listen", "")
 			if r := startSpex(t, os.Environ(), "spec", "list", "--timeout", "20s", "--addr", addr).wait(); r.code != 0 {
 				t.Fatalf("exit status %d: %s", r.code, r.stderr)
 			}
-			endsWith(t, cmd, syscall.SIGHUP, 0)
+			endsWith(t, dev, syscall.SIGHUP, 0)
 			if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 				t.Errorf("left behind: %v, %v", left, err)
 			}

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bufio"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 func applyText(t *testing.T, s *servers, text string) {
@@ -105,16 +106,15 @@ func TestSettings(t *testing.T) {
 	}
 	cmd := exec.Command(binary, "server", "--config", file, "--replicas", "1")
 	cmd.Env = append(os.Environ(), "SPEX_LISTEN="+ports[0], "SPEX_DATA_DIR="+filepath.Join(dir, "data"), "SPEX_REPLICAS=5")
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	line, _ := bufio.NewReader(out).ReadString('\n')
-	if !strings.Contains(line, ports[0]) {
-		t.Errorf("the server printed %q, want its address %s from the environment", line, ports[0])
+	first := make(chan string, 1)
+	server := launch.StartFor(t, cmd, launch.Options{Line: offer(first)})
+	select {
+	case line := <-first:
+		if !strings.Contains(line, ports[0]) {
+			t.Errorf("the server printed %q, want its address %s from the environment", line, ports[0])
+		}
+	case <-server.Done():
+		t.Fatalf("the server ended: %v", server.Err())
 	}
 	st := decode[struct {
 		ReplicasAsked int `json:"replicas_asked"`
@@ -123,10 +123,7 @@ func TestSettings(t *testing.T) {
 	if st.ReplicasAsked != 1 || len(st.Shards) != 2 {
 		t.Errorf("replicas %d and %d shards, want 1 from the flag and 2 from the file", st.ReplicasAsked, len(st.Shards))
 	}
-	_ = cmd.Process.Signal(syscall.SIGTERM)
-	if err := cmd.Wait(); err != nil {
-		t.Errorf("stop: %v", err)
-	}
+	stopWell(t, server, syscall.SIGTERM)
 }
 
 // TestAStartIsAFewLines: the start of a server logs only a few lines, however many shards it has,
@@ -137,16 +134,11 @@ func TestAStartIsAFewLines(t *testing.T) {
 		"--expect", "1", "--replicas", "1", "--shards", "64")
 	var log strings.Builder
 	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	server := launch.StartFor(t, cmd, launch.Options{})
 	if r := startSpex(t, os.Environ(), "cluster", "status", "--wait", "--within", "1m", "--addr", ports[0]).wait(); r.code != 0 {
 		t.Errorf("status %d: %s", r.code, r.stderr)
 	}
-	_ = cmd.Process.Signal(syscall.SIGTERM)
-	if err := cmd.Wait(); err != nil {
-		t.Errorf("stop: %v", err)
-	}
+	stopWell(t, server, syscall.SIGTERM)
 	if lines := strings.Count(log.String(), "\n"); lines < 3 || lines > 12 {
 		t.Errorf("a server with 64 shards wrote %d lines:\n%s", lines, log.String())
 	}
@@ -158,26 +150,22 @@ func TestDemo(t *testing.T) {
 	cmd := exec.Command(binary, "dev", "--demo", "--demo-for", "20s", "--nodes", "1", "--listen", ports[0])
 	nodes3 := exec.Command(binary, "dev", "--demo", "--demo-for", "20s", "--listen", "127.0.0.1:0")
 	for _, cmd := range []*exec.Cmd{cmd, nodes3} {
-		out, err := cmd.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
 		var complaints strings.Builder
 		cmd.Stderr = &complaints
 		begin := time.Now()
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		first := ""
-		for lines := bufio.NewScanner(out); lines.Scan(); {
-			if strings.Contains(lines.Text(), "  forbidden") && first == "" {
-				first = lines.Text()
-				t.Logf("%v: a deviation after %s", cmd.Args[1:], time.Since(begin).Round(time.Millisecond))
-				_ = cmd.Process.Signal(syscall.SIGINT)
+		deviations := make(chan string, 1)
+		dev := launch.StartFor(t, cmd, launch.Options{Line: func(line string) {
+			if strings.Contains(line, "  forbidden") {
+				offer(deviations)(line)
 			}
-		}
-		if err := cmd.Wait(); err != nil {
-			t.Errorf("%v ended with %v", cmd.Args[1:], err)
+		}})
+		first := ""
+		select {
+		case first = <-deviations:
+			t.Logf("%v: a deviation after %s", cmd.Args[1:], time.Since(begin).Round(time.Millisecond))
+			stopWell(t, dev, syscall.SIGINT)
+		case <-dev.Done():
+			t.Errorf("%v ended with %v", cmd.Args[1:], dev.State())
 		}
 		if complaints.Len() > 0 {
 			t.Errorf("%v wrote to stderr:\n%s", cmd.Args[1:], complaints.String())

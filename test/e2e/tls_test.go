@@ -110,7 +110,7 @@ func TestRotateUnderADrill(t *testing.T) {
 	for i, step := range steps {
 		step()
 		for _, nd := range s.nodes {
-			if err := nd.cmd.Process.Signal(syscall.SIGHUP); err != nil {
+			if err := nd.Signal(syscall.SIGHUP); err != nil {
 				t.Fatal(err)
 			}
 		}
