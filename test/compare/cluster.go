@@ -5,7 +5,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/freeport"
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 const (
@@ -59,18 +59,11 @@ type cluster struct {
 	// clientEnv has the environment variables with the credentials of clients.
 	clientEnv []string
 	ports     ports
-	servers   []*server
+	servers   []*launch.Process
 }
 
 // ports has an address of each kind for every server. etcd uses the first two kinds.
 type ports struct{ client, peer, gossip, http, metrics []string }
-
-// server is a running process.
-type server struct {
-	cmd *exec.Cmd
-	// ended is closed when the process has ended.
-	ended chan struct{}
-}
 
 // newCluster makes the directory of a cluster, and chooses the addresses of its servers.
 func (s *system) newCluster(dir string, servers int) (*cluster, error) {
@@ -126,26 +119,14 @@ func (c *cluster) command(ctx context.Context, program string, args ...string) *
 
 // startServer starts one server, with its output in a file.
 func (c *cluster) startServer(ctx context.Context, i int, args []string) error {
-	log, err := os.Create(c.log(i))
+	log := filepath.Join(c.dir, fmt.Sprintf("%d.log", i))
+	server, err := launch.Start(c.command(ctx, c.binary, args...), launch.Options{Log: log})
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	cmd := c.command(ctx, c.binary, args...)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	sv := &server{cmd, make(chan struct{})}
-	c.servers = append(c.servers, sv)
-	go func() {
-		_ = cmd.Wait() // stop kills it, and await notices an earlier end
-		close(sv.ended)
-	}()
+	c.servers = append(c.servers, server)
 	return nil
 }
-
-func (c *cluster) log(i int) string { return filepath.Join(c.dir, fmt.Sprintf("%d.log", i)) }
 
 func (c *cluster) spexArguments(i int) []string {
 	args := []string{
@@ -186,31 +167,15 @@ func (c *cluster) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
 	for i, addr := range c.ports.client {
-		for {
+		err := c.servers[i].Await(ctx, startPatience, func(ctx context.Context) error {
 			_, err := c.bench(ctx, c.client, []string{addr}, "--duration", "20ms", "--concurrency", "1", "--instances", "1", "--timeout", "2s")
-			if err == nil {
-				break
-			}
-			select {
-			case <-c.servers[i].ended:
-				return errors.Join(fmt.Errorf("server %d has ended", i), c.lastWords(i))
-			case <-ctx.Done():
-				return errors.Join(fmt.Errorf("server %d does not serve: %w", i, err), c.lastWords(i))
-			case <-time.After(100 * time.Millisecond):
-			}
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("server %d: %w", i, err)
 		}
 	}
 	return nil
-}
-
-// lastWords returns the end of a server's log as an error.
-func (c *cluster) lastWords(i int) error {
-	const end = 2000
-	log, err := os.ReadFile(c.log(i))
-	if err != nil {
-		return err
-	}
-	return fmt.Errorf("its log ends with:\n%s", log[max(0, len(log)-end):])
 }
 
 // stop kills the servers and deletes their data.
@@ -221,10 +186,10 @@ func (c *cluster) stop() error {
 
 func (c *cluster) kill() {
 	for _, s := range c.servers {
-		_ = s.cmd.Process.Kill() // fails only if the server has ended
+		_ = s.Signal(os.Kill) // fails only if the server has ended
 	}
 	for _, s := range c.servers {
-		<-s.ended
+		<-s.Done()
 	}
 	c.servers = nil
 }

@@ -128,7 +128,7 @@ func (b *growthRun) idle(ctx context.Context, c *grower) (cores float64, err err
 // failovers kills one server after the other, and notes the time until every probe has taken a step.
 func (b *growthRun) failovers(ctx context.Context, c *grower, p *probes, title string) error {
 	for i := range kills {
-		pause, err := p.once(ctx, func() { c.killAt(i) })
+		pause, err := p.once(ctx, func() { c.servers[i].Kill() })
 		if err != nil {
 			return err
 		}
@@ -258,7 +258,7 @@ func (c *grower) busiest(ctx context.Context, duration time.Duration) (float64, 
 	used := make([]time.Duration, len(c.servers))
 	read := func() error { // the second call leaves the differences
 		for i, s := range c.servers {
-			now, err := cputime.Of(s.cmd.Process.Pid)
+			now, err := cputime.Of(s.Pid())
 			if err != nil {
 				return err
 			}

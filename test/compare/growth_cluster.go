@@ -68,11 +68,6 @@ func (c *grower) startAt(ctx context.Context, i int) error {
 	return nil
 }
 
-func (c *grower) killAt(i int) {
-	_ = c.servers[i].cmd.Process.Kill() // fails only if the server has ended
-	<-c.servers[i].ended
-}
-
 // awaitSettled waits until all servers are members, every shard has a leader and its replicas, and nothing is left to move.
 func (c *grower) awaitSettled(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*startPatience)
@@ -87,10 +82,8 @@ func (c *grower) awaitSettled(ctx context.Context) error {
 			logf("the cluster has not settled yet: %.200s", why)
 		}
 		for i, s := range c.servers {
-			select {
-			case <-s.ended:
-				return errors.Join(fmt.Errorf("server %d has ended", i), c.lastWords(i))
-			default:
+			if !s.Running() {
+				return s.WithLog(fmt.Errorf("server %d has ended", i))
 			}
 		}
 		if sleep(ctx, 250*time.Millisecond) != nil {

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 type options struct {
@@ -143,15 +145,11 @@ func compareLoads(ctx context.Context, o options) error {
 
 // prepare builds spex and returns the systems to measure.
 func prepare(ctx context.Context, o options) ([]*system, error) {
-	if o.spex == "" {
-		o.spex = filepath.Join(o.dir, "spex")
-		build := exec.CommandContext(ctx, "go", "build", "-o", o.spex, "github.com/spexio/spex/cmd/spex")
-		build.Stderr = os.Stderr
-		if err := build.Run(); err != nil {
-			return nil, fmt.Errorf("build spex: %w", err)
-		}
+	program, err := launch.Program(ctx, o.spex, filepath.Join(o.dir, "spex"))
+	if err != nil {
+		return nil, err
 	}
-	binary, err := locate(o.spex)
+	binary, err := locate(program)
 	if err != nil {
 		return nil, err
 	}

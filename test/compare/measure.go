@@ -87,7 +87,7 @@ func (c *cluster) idle(ctx context.Context, duration time.Duration) (cores float
 // used returns the processor time of all servers since their start.
 func (c *cluster) used() (total time.Duration, err error) {
 	for _, s := range c.servers {
-		used, err := cputime.Of(s.cmd.Process.Pid)
+		used, err := cputime.Of(s.Pid())
 		if err != nil {
 			return 0, err
 		}
@@ -128,7 +128,7 @@ func (c *cluster) bench(ctx context.Context, program string, addrs []string, fla
 		args = append(args, "--addr", strings.Join(addrs, ","))
 	}
 	for _, s := range c.servers {
-		args = append(args, "--server-pid", fmt.Sprint(s.cmd.Process.Pid))
+		args = append(args, "--server-pid", fmt.Sprint(s.Pid()))
 	}
 	if c.isEtcd && c.secure {
 		args = append(args, "--etcd-ca", "ca.crt")

@@ -39,20 +39,11 @@ func (n *node) start(ctx context.Context, flags ...string) (instances int, err e
 	if err := n.startServer(ctx, 0, append(append(n.spexArguments(0), "--replicas", "1"), flags...)); err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*startPatience)
-	defer cancel()
-	for {
-		if instances, err = n.count(ctx); err == nil {
-			return instances, nil
-		}
-		select {
-		case <-n.servers[0].ended:
-			return 0, errors.Join(errors.New("the server has ended"), n.lastWords(0))
-		case <-ctx.Done():
-			return 0, errors.Join(fmt.Errorf("the server does not serve: %w", err), n.lastWords(0))
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
+	err = n.servers[0].Await(ctx, 2*startPatience, func(ctx context.Context) (err error) {
+		instances, err = n.count(ctx)
+		return err
+	})
+	return instances, err
 }
 
 // count returns the number of instances. It fails unless all shards answer linearizable reads.
@@ -107,8 +98,8 @@ func (n *node) awaitCalm(ctx context.Context) error {
 }
 
 // peakResident returns the most memory that a running process has had since its start, in MiB.
-func peakResident(cmd *exec.Cmd) (float64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid))
+func peakResident(pid int) (float64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err
 	}
@@ -136,7 +127,7 @@ func runWatched(cmd *exec.Cmd) (peak float64, err error) {
 			}
 			return peak, err
 		case <-time.After(10 * time.Millisecond):
-			if now, err := peakResident(cmd); err == nil { // else it has just ended
+			if now, err := peakResident(cmd.Process.Pid); err == nil { // else it has just ended
 				peak = now
 			}
 		}

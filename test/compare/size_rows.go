@@ -82,7 +82,7 @@ func (b *sizeRun) memory(_ context.Context, n *node) error { return b.notePeak(n
 
 // notePeak notes the peak of a server's memory in the column of n.
 func (b *sizeRun) notePeak(n *node, f *figure, of *node) error {
-	peak, err := peakResident(of.servers[0].cmd)
+	peak, err := peakResident(of.servers[0].Pid())
 	if err == nil {
 		b.note(n, f, peak)
 	}
