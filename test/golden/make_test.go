@@ -16,6 +16,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/freeport"
+	"github.com/spexio/spex/internal/testkit/launch"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -129,21 +130,11 @@ func run(t *testing.T, program, data string) (client, address string, kill func(
 		"--listen", client, "--peer-listen", addrs[1], "--gossip", addrs[2], "--http-listen", address}
 	cmd := exec.Command(program, args...)
 	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
+	server := launch.StartFor(t, cmd, launch.Options{})
+	if err := server.Await(t.Context(), time.Minute, launch.Readyz(address)); err != nil {
+		t.Fatalf("%s: %v", program, err)
 	}
-	kill = func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // it reports the signal
-	}
-	t.Cleanup(kill)
-	for begin := time.Now(); time.Since(begin) < time.Minute; time.Sleep(100 * time.Millisecond) {
-		if status, _, err := ask(address, call{"GET", "/readyz", ""}); err == nil && status == http.StatusOK {
-			return client, address, kill
-		}
-	}
-	t.Fatalf("%s is not ready within a minute", program)
-	return "", "", nil
+	return client, address, server.Kill
 }
 
 func pack(t *testing.T, dir, file string) {

@@ -8,6 +8,7 @@ package size
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -24,6 +25,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/testkit/launch"
 )
 
 var (
@@ -67,14 +69,15 @@ func TestConsoleOfALargeServer(t *testing.T) {
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	for { // a new cluster is not ready at once
-		if status, err := c.Status(ctx, false); err == nil && status.GetFeatureLevel() > 1 {
-			break
+	err = server.Await(ctx, 10*time.Minute, func(ctx context.Context) error { // a new cluster is not ready at once
+		status, err := c.Status(ctx, false)
+		if err == nil && status.GetFeatureLevel() <= 1 {
+			return errors.New("the server does not form a cluster")
 		}
-		if ctx.Err() != nil {
-			t.Fatal("the server does not form a cluster")
-		}
-		time.Sleep(100 * time.Millisecond)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 	begin := time.Now()
 	each(*specs, 16, func(i int) error {
@@ -97,19 +100,19 @@ func TestConsoleOfALargeServer(t *testing.T) {
 	time.Sleep(5 * time.Second) // what the load has left behind is done
 	total := 0
 	for _, q := range questions {
-		total += ask(t, server, q)
+		total += ask(t, server.Pid(), q)
 	}
 	t.Logf("the first page moves %d bytes", total)
 	if total > firstPage {
 		t.Errorf("the first page moves %d bytes, the limit is %d", total, firstPage)
 	}
 	for _, q := range others {
-		ask(t, server, q)
+		ask(t, server.Pid(), q)
 	}
 	idle := func(what string) time.Duration {
-		from := processorTime(t, server)
+		from := processorTime(t, server.Pid())
 		time.Sleep(20 * time.Second)
-		used := (processorTime(t, server) - from) / 20
+		used := (processorTime(t, server.Pid()) - from) / 20
 		t.Logf("%s: %s of processor time a second", what, used)
 		return used
 	}
@@ -123,25 +126,17 @@ func TestConsoleOfALargeServer(t *testing.T) {
 	time.Sleep(*stay)
 }
 
-func start(t *testing.T) int {
-	path := *binary
-	if path == "" {
-		path = filepath.Join(t.TempDir(), "spex")
-		if out, err := exec.Command("go", "build", "-o", path, "github.com/spexio/spex/cmd/spex").CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+func start(t *testing.T) *launch.Process {
+	path, err := launch.Program(t.Context(), *binary, filepath.Join(t.TempDir(), "spex"))
+	if err != nil {
+		t.Fatal(err)
 	}
 	cmd := exec.Command(path, "server", "--name", "n1", "--data-dir", t.TempDir(), "--expect", "1", "--replicas", "1", "--listen", *grpcAddr, "--http-listen", *httpAddr,
 		"--peer-listen", "127.0.0.1:17950", "--gossip", "127.0.0.1:17940", "--log-level", "warn")
 	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
-	})
-	return cmd.Process.Pid
+	server := launch.StartFor(t, cmd, launch.Options{})
+	t.Cleanup(func() { _ = server.Stop(syscall.SIGTERM, time.Minute) })
+	return server
 }
 
 // each calls f for 0 to n-1 with some goroutines.
