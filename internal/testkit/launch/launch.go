@@ -1,6 +1,4 @@
 // Package launch runs servers as processes for tests and measurements, from building the program to ending the process.
-//
-// It imports only the standard library, because test/browser, a module of its own, uses it too.
 package launch
 
 import (
