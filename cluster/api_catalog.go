@@ -64,8 +64,8 @@ func (n *Node) modelInfo(ctx context.Context, v fsm.SpecView, check bool) *spexv
 	if !check {
 		return info
 	}
-	if c, err := api.Checker(n.judge.cacheAfter(n.catalog.machine.Restored()), n.catalog.machine, v); err == nil {
-		done := n.judge.startComputation(c, v.Key, func() { c.Equivalent() })
+	if c, err := api.Checker(n.judge.CacheAfter(n.catalog.machine.Restored()), n.catalog.machine, v); err == nil {
+		done := n.judge.StartComputation(c, v.Key, func() { c.Equivalent() })
 		select {
 		case <-done:
 			// The computation has stored its result in the checker.

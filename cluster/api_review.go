@@ -37,7 +37,7 @@ func (n *Node) AcceptDeviations(ctx context.Context, req *spexv1.AcceptDeviation
 // compareAccepted compares a model with its specification, first without the transitions of
 // list and then with them. It fails if that takes too long.
 func (n *Node) compareAccepted(ctx context.Context, v fsm.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error) {
-	checker, err := api.Checker(n.judge.cacheAfter(n.catalog.machine.Restored()), n.catalog.machine, v)
+	checker, err := api.Checker(n.judge.CacheAfter(n.catalog.machine.Restored()), n.catalog.machine, v)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -45,7 +45,7 @@ func (n *Node) compareAccepted(ctx context.Context, v fsm.SpecView, list []*type
 	defer cancel()
 	type result struct{ before, after *api.Comparison }
 	found := &result{} // owned by the computation until done is closed
-	done := n.judge.startComputation(found, v.Key, func() { found.before, found.after = api.Compare(checker, list) })
+	done := n.judge.StartComputation(found, v.Key, func() { found.before, found.after = api.Compare(checker, list) })
 	select {
 	case <-done:
 	case <-ctx.Done():

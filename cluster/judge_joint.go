@@ -43,7 +43,7 @@ func (c *catalog) judgeTogether(ctx context.Context, m fsm.ModelStatus) (more bo
 		return false, nil
 	}
 	m.Version = task.ModelVersion
-	checker, err := api.Checker(c.node.judge.cacheAfter(c.machine.Restored()), c.machine, fsm.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
+	checker, err := api.Checker(c.node.judge.CacheAfter(c.machine.Restored()), c.machine, fsm.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
 	if err != nil {
 		if fsm.ReasonOf(err) == typesv1.Reason_REASON_MODEL_CHANGED {
 			return true, nil
@@ -51,7 +51,7 @@ func (c *catalog) judgeTogether(ctx context.Context, m fsm.ModelStatus) (more bo
 		return false, err
 	}
 	var judged []*typesv1.JointJudgement // owned by the computation until done is closed
-	done := c.node.judge.startComputation(jointKey{m.Key, task.ModelVersion, task.PendingVersion}, m.Key, func() {
+	done := c.node.judge.StartComputation(jointKey{m.Key, task.ModelVersion, task.PendingVersion}, m.Key, func() {
 		judged = api.JudgeTogether(task, func() bool { return ctx.Err() != nil }, checker)
 	})
 	select {

@@ -20,6 +20,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/signal"
 	"github.com/spexio/spex/internal/workflows"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -54,7 +55,7 @@ type replicaNode struct {
 
 	// A replica serves and leads with these.
 	clock      *clock.Clock
-	judge      *judge
+	judge      *models.Judge
 	queries    *query.Cache
 	deviations *devlog.Log
 	leads      *leadlog.Log
