@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/spexio/spex/api"
-	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -15,16 +14,6 @@ import (
 // modelPatience is how long a read of models waits for the shards to hand over what they
 // learned. The answer names the shards that did not do so in time.
 const modelPatience = 3 * time.Second
-
-// firstVersion returns the version under which the shards count how often the transitions
-// of a specification happened. It returns 0 if the feature level of the cluster is too low
-// for these counts.
-func (c *catalog) firstVersion(key fsm.SpecKey) uint64 {
-	if !api.Introduces(c.machine.Cluster()) {
-		return 0
-	}
-	return c.machine.FirstVersion(key)
-}
 
 // gatherModels has every shard hand over to the catalog what the shard learned before the
 // call, and then refreshes this node's replica of the catalog. It returns how often the
@@ -65,7 +54,7 @@ func (r *replica) serveModels(ctx context.Context, req *peerv1.ReadModelsRequest
 		if oldest, waits := r.machine.OldestOutbox(); !waits || oldest > last {
 			break
 		}
-		if _, err := r.sendOutbox(ctx); err != nil {
+		if _, err := r.follower().SendOutbox(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -144,8 +144,8 @@ func (r *replica) catchUp(ctx context.Context, key fsm.SpecKey) (exists bool, er
 	if !ok || m.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
 		return false, nil
 	}
-	// followCatalog does nothing if the shard has followed the catalog in the meantime.
-	return true, notApplied(inDoubt(r.followCatalog(ctx, []fsm.ModelStatus{m})))
+	// FollowCatalog does nothing if the shard has followed the catalog in the meantime.
+	return true, notApplied(inDoubt(r.follower().FollowCatalog(ctx, []fsm.ModelStatus{m})))
 }
 
 func (r *replica) leads() error {

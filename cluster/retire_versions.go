@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -42,32 +41,4 @@ func (c *catalog) retireOldVersions(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// dropRetired drops the versions that are being retired and that nothing on the shard
-// refers to, and reports them to the catalog.
-func (r *replica) dropRetired(ctx context.Context, models []fsm.ModelStatus) error {
-	var cmds []*statev1.Command
-	for _, m := range models {
-		if m.Retiring && r.machine.Droppable(m.Key) {
-			cmds = append(cmds, &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_DropSpecification{
-				DropSpecification: &statev1.DropSpecification{Spec: m.Key.Proto()},
-			}})
-		}
-	}
-	if len(cmds) > 0 {
-		if err := r.propose(ctx, cmds[:min(len(cmds), syncBatch)]); err != nil {
-			return err
-		}
-	}
-	report := &statev1.ReportShard{Shard: r.id}
-	for _, m := range models {
-		if st, _ := r.machine.Spec(m.Key); m.Retiring && st.Dropped && !m.DroppedByShard(r.id) && len(report.Dropped) < syncBatch {
-			report.Dropped = append(report.Dropped, m.Key.Proto())
-		}
-	}
-	if len(report.Dropped) == 0 {
-		return nil
-	}
-	return r.reportToCatalog(ctx, report)
 }

@@ -3,15 +3,11 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -22,13 +18,21 @@ const (
 	// syncPause is the pause between two rounds, so that a busy shard does not send a separate
 	// report for every learned step.
 	syncPause = 50 * time.Millisecond
-	// maxReportBytes keeps a report well below the size limit of an entry of the catalog.
-	maxReportBytes = 128 << 10
-	// syncBatch bounds the commands, such as changes of modes, that are proposed together.
-	syncBatch = 256
 	// payloadBudgets is how many route budgets a large payload may take.
 	payloadBudgets = 6
 )
+
+// follower describes this replica to the code that keeps it in step with the catalog.
+func (r *replica) follower() *models.Follower {
+	return &models.Follower{
+		ID: r.id, Machine: r.machine, Catalog: r.node.catalog.machine, Principal: shard.SyncPrincipal,
+		Propose: r.propose, Report: r.reportToCatalog,
+		Upload: func(ctx context.Context, cmds []*statev1.Command) error {
+			// The largest payloads are a hundred times as large as an entry, so they get more time.
+			return r.proposeWithin(ctx, payloadBudgets*r.node.cfg.RouteBudget, cmds)
+		},
+	}
+}
 
 // syncLoop keeps the shard and the catalog in step while this node leads the shard: it
 // compares their states and removes the differences.
@@ -73,7 +77,8 @@ func (r *replica) syncOnce(ctx context.Context) (more bool, err error) {
 	if err := r.followErasures(ctx); err != nil {
 		return false, err
 	}
-	more, err = r.sendOutbox(ctx)
+	f := r.follower()
+	more, err = f.SendOutbox(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -84,149 +89,11 @@ func (r *replica) syncOnce(ctx context.Context) (more bool, err error) {
 		return more, nil
 	}
 	models := r.node.catalog.machine.Models()
-	err = errors.Join(r.followCatalog(ctx, models), r.acknowledge(ctx, models), r.dropRetired(ctx, models))
+	err = errors.Join(f.FollowCatalog(ctx, models), f.Acknowledge(ctx, models), f.DropRetired(ctx, models))
 	if err == nil && !more {
 		r.inStep.Store(at)
 	}
 	return more, err
-}
-
-// sendOutbox sends the oldest items of the outbox to the catalog. The items stay in the
-// outbox until the shard has logged that the catalog has them. more reports that there are
-// further items to send.
-func (r *replica) sendOutbox(ctx context.Context) (more bool, err error) {
-	report := &statev1.ReportShard{Shard: r.id, Erasure: r.machine.Erased().Number}
-	size := 0
-	items := r.machine.Outbox(1000)
-	for _, item := range items {
-		if size += proto.Size(item); size > maxReportBytes && len(report.Items) > 0 {
-			break
-		}
-		report.Items = append(report.Items, item)
-	}
-	if len(report.Items) == 0 {
-		return false, nil
-	}
-	if err := r.reportToCatalog(ctx, report); err != nil {
-		return false, err
-	}
-	failpoint.Hit("cluster/outbox-before-acknowledge")
-	through := report.Items[len(report.Items)-1].GetId()
-	err = r.propose(ctx, []*statev1.Command{{Principal: shard.SyncPrincipal, Kind: &statev1.Command_AcknowledgeOutbox{AcknowledgeOutbox: &statev1.AcknowledgeOutbox{Through: through}}}})
-	return len(report.Items) < len(items) || len(items) == 1000, err
-}
-
-// followCatalog brings the shard up to date with the catalog: its settings, and the
-// versions and modes of its models.
-func (r *replica) followCatalog(ctx context.Context, models []fsm.ModelStatus) error {
-	var errs []error
-	var modes []*statev1.Command
-	if cluster := r.node.catalog.machine.Cluster(); cluster.ID != "" && !r.machine.Follows(cluster.Settings) {
-		modes = append(modes, &statev1.Command{Principal: shard.SyncPrincipal, Kind: &statev1.Command_SetRetention{SetRetention: cluster.Settings.Retention()}})
-	}
-	for _, m := range models {
-		st, known := r.machine.Spec(m.Key)
-		if !known && !needsEveryShard(m) {
-			// The shard installs a specification when the first instance of it begins.
-			continue
-		}
-		if st.Behind(r.node.catalog.machine, m) {
-			if err := r.extendModel(ctx, m.Key, st.ModelVersion); err != nil {
-				errs = append(errs, fmt.Errorf("extend the model of version %d of %q: %w", m.Key.Version, m.Key.Name, err))
-				if ctx.Err() != nil {
-					break
-				}
-				continue
-			}
-		}
-		if st.Installed && !st.Followed {
-			if err := r.addTable(ctx, m); err != nil {
-				errs = append(errs, fmt.Errorf("install the frontier table of version %d of %q: %w", m.Key.Version, m.Key.Name, err))
-			}
-		}
-		if st.ModeRevision < m.ModeRevision {
-			modes = append(modes, &statev1.Command{Principal: shard.SyncPrincipal, Kind: &statev1.Command_SetModelMode{SetModelMode: &statev1.SetModelMode{
-				Spec: m.Key.Proto(), Mode: m.Mode, ModeRevision: m.ModeRevision, ModelVersion: m.Version,
-			}}})
-		}
-	}
-	for batch := range slices.Chunk(modes, syncBatch) {
-		if err := r.propose(ctx, batch); err != nil {
-			errs = append(errs, fmt.Errorf("adopt the settings and the modes of models from the catalog: %w", err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// addTable installs the frontier table of a specification that an old release installed
-// without one.
-func (r *replica) addTable(ctx context.Context, m fsm.ModelStatus) error {
-	view, ok := r.node.catalog.machine.Spec(m.Key.Namespace, m.Key.Name, m.Key.Version)
-	if !ok {
-		return errors.New("the catalog does not have this version")
-	}
-	table, err := fsm.FrontierTableOf(view.Definition)
-	if err != nil {
-		return err
-	}
-	return r.proposePayload(ctx, &statev1.SpecificationContent{Specification: view.Definition, FrontierTable: table}, func(p *statev1.Payload) *statev1.Command {
-		return &statev1.Command{Kind: &statev1.Command_InstallSpecification{InstallSpecification: &statev1.InstallSpecification{
-			Spec: m.Key.Proto(), Payload: p, Mode: m.Mode, ModeRevision: m.ModeRevision,
-		}}}
-	})
-}
-
-// needsEveryShard reports whether a model is in a mode that takes effect only after every
-// shard has logged it, even a shard that does not know the specification.
-func needsEveryShard(m fsm.ModelStatus) bool {
-	return m.Mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
-}
-
-// acknowledge reports to the catalog which modes the shard has adopted.
-func (r *replica) acknowledge(ctx context.Context, models []fsm.ModelStatus) error {
-	report, size := &statev1.ReportShard{Shard: r.id}, 0
-	send := func() error {
-		if len(report.Acknowledgements) == 0 {
-			return nil
-		}
-		failpoint.Hit("cluster/mode-before-acknowledge")
-		err := r.reportToCatalog(ctx, report)
-		report, size = &statev1.ReportShard{Shard: r.id}, 0
-		return err
-	}
-	for _, m := range models {
-		if slices.Contains(m.Acknowledged, r.id) || !r.modeAdopted(m) {
-			continue
-		}
-		ack := &statev1.ModelAcknowledgement{Spec: m.Key.Proto(), ModeRevision: m.ModeRevision}
-		if size += proto.Size(ack); size > maxReportBytes {
-			if err := send(); err != nil {
-				return err
-			}
-			size = proto.Size(ack)
-		}
-		report.Acknowledgements = append(report.Acknowledgements, ack)
-	}
-	return send()
-}
-
-// modeAdopted reports whether the shard should acknowledge the mode of a model: the shard
-// has adopted the catalog's mode, and a change of the mode may wait for the
-// acknowledgement.
-func (r *replica) modeAdopted(m fsm.ModelStatus) bool {
-	st, known := r.machine.Spec(m.Key)
-	switch m.Mode {
-	case typesv1.ModelMode_MODEL_MODE_SEALED:
-		return st.ModeRevision == m.ModeRevision
-	case typesv1.ModelMode_MODEL_MODE_SEALING:
-		// In the sealing mode the learned set no longer grows, so the seal must wait only
-		// for the items that are in the outbox now.
-		return st.ModeRevision == m.ModeRevision && !r.machine.Unsent(m.Key)
-	case typesv1.ModelMode_MODEL_MODE_LEARNING:
-		// The first mode of a model needs no acknowledgement, since no change waits for it.
-		return m.ModeRevision > 1 && (!known || st.ModeRevision == m.ModeRevision)
-	}
-	return false
 }
 
 // reportToCatalog proposes a report of the shard to the catalog.
@@ -238,40 +105,6 @@ func (r *replica) reportToCatalog(ctx context.Context, report *statev1.ReportSha
 	defer cancel()
 	_, err := r.node.catalog.propose(ctx, &statev1.Command{Principal: shard.SyncPrincipal, Kind: &statev1.Command_ReportShard{ReportShard: report}})
 	return err
-}
-
-// extendModel adds to the shard's model what the catalog's model has gained since the version
-// that the shard has. That version is the parameter from.
-func (r *replica) extendModel(ctx context.Context, key fsm.SpecKey, from uint64) error {
-	content, _, ok := r.node.catalog.machine.ModelContent(key, from)
-	if !ok {
-		return nil
-	}
-	return r.proposePayload(ctx, content, func(p *statev1.Payload) *statev1.Command {
-		return &statev1.Command{Kind: &statev1.Command_ExtendModel{ExtendModel: &statev1.ExtendModel{Spec: key.Proto(), Payload: p}}}
-	})
-}
-
-func (r *replica) proposePayload(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) error {
-	payload, chunks, err := fsm.NewPayload(content)
-	if err != nil {
-		return err
-	}
-	var cmds []*statev1.Command
-	for _, c := range chunks {
-		cmds = append(cmds, &statev1.Command{Principal: shard.SyncPrincipal, Kind: &statev1.Command_StageChunk{StageChunk: c}})
-	}
-	// The largest payloads are a hundred times as large as an entry, so they get more time.
-	budget := payloadBudgets * r.node.cfg.RouteBudget
-	if len(cmds) > 0 {
-		if err := r.proposeWithin(ctx, budget, cmds); err != nil {
-			return err
-		}
-		failpoint.Hit("cluster/payload-staged")
-	}
-	cmd := command(payload)
-	cmd.Principal = shard.SyncPrincipal
-	return r.proposeWithin(ctx, budget, []*statev1.Command{cmd})
 }
 
 // installation is the installation of one specification on the shard. err is set before
@@ -329,19 +162,7 @@ func (r *replica) installSpecNow(ctx context.Context, key fsm.SpecKey) error {
 		if err != nil {
 			return err
 		}
-		content, m, ok := r.node.catalog.machine.ModelContent(key, 0)
-		if !ok {
-			return unavailable("the catalog has no model for version %d of %q", key.Version, key.Name)
-		}
-		table, err := fsm.FrontierTableOf(view.Definition)
-		if err != nil {
-			return err
-		}
-		err = r.proposePayload(ctx, &statev1.SpecificationContent{Specification: view.Definition, Model: content, FrontierTable: table, FirstVersion: r.node.catalog.firstVersion(key)}, func(p *statev1.Payload) *statev1.Command {
-			return &statev1.Command{Kind: &statev1.Command_InstallSpecification{InstallSpecification: &statev1.InstallSpecification{
-				Spec: key.Proto(), Payload: p, Mode: m.Mode, ModeRevision: m.ModeRevision,
-			}}}
-		})
+		err = r.follower().Install(ctx, view)
 		// The catalog may have changed since it was read, so have syncLoop compare again.
 		r.inStep.Store(0)
 		r.syncWake.Set()
