@@ -4,16 +4,12 @@ import (
 	"context"
 	"time"
 
-	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	"github.com/spexio/spex/internal/node/models"
 )
 
-const (
-	// retireEvery is how often the catalog's leader looks for old versions of
-	// specifications to retire.
-	retireEvery = time.Second
-	// retireBatch bounds how many versions one round begins to retire.
-	retireBatch = 100
-)
+// retireEvery is how often the catalog's leader looks for old versions of
+// specifications to retire.
+const retireEvery = time.Second
 
 // retireLoop begins to retire the oldest versions of a specification that has more versions
 // than the cluster is set to keep. It does so while this node leads the catalog.
@@ -29,16 +25,9 @@ func (c *catalog) retireLoop(ctx context.Context) {
 func (c *catalog) retireOldVersions(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.node.cfg.RouteBudget)
 	defer cancel()
-	for _, key := range c.machine.Retirable(retireBatch) {
-		res, err := c.propose(ctx, &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_RetireSpecification{
-			RetireSpecification: &statev1.RetireSpecification{Spec: key.Proto()},
-		}})
-		if err != nil {
-			return err
-		}
-		if res.Changed {
-			c.node.log.Info("the cluster begins to retire an old version of a specification", "namespace", key.Namespace, "spec", key.Name, "version", key.Version)
-		}
+	begun, err := models.RetireOldVersions(ctx, c.machine, c.propose)
+	for _, key := range begun {
+		c.node.log.Info("the cluster begins to retire an old version of a specification", "namespace", key.Namespace, "spec", key.Name, "version", key.Version)
 	}
-	return nil
+	return err
 }

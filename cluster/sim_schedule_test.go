@@ -151,7 +151,7 @@ func (w *world) catalogRound(p *worldProc, what int) {
 	case 1:
 		w.once(p, 0, "judge together", func(ctx context.Context) {
 			for _, m := range c.machine.Models() {
-				_, _ = c.judgeTogether(ctx, m)
+				_, _ = c.joint().JudgeTogether(ctx, m)
 			}
 		})
 	case 2:

@@ -159,6 +159,17 @@ func (j *Judge) turnLocked(key fsm.SpecKey, again signal.Wake) {
 	j.turns[key][again] = struct{}{}
 }
 
+// Compute runs f on its own goroutine, unless a computation with the same key is running, and waits until the
+// computation has ended, even by a panic. If ctx ends first, Compute returns its error, and the computation continues.
+func (j *Judge) Compute(ctx context.Context, key any, about fsm.SpecKey, f func()) error {
+	select {
+	case <-j.StartComputation(key, about, f):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // StartComputation runs f on its own goroutine, unless a computation with the same key is
 // running. The returned channel is closed when the computation ends. After Close,
 // StartComputation starts nothing, and the channel is never closed.
