@@ -6,7 +6,6 @@ import (
 
 	"github.com/spexio/spex/api"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
-	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -73,36 +72,6 @@ func (r *replica) serveModels(ctx context.Context, req *peerv1.ReadModelsRequest
 	return resp, nil
 }
 
-// ListModels lists the models of the specifications of a namespace.
-func (n *Node) ListModels(ctx context.Context, req *spexv1.ListModelsRequest) (*spexv1.ListModelsResponse, error) {
-	_, failures, err := n.gatherModels(ctx, &peerv1.ReadModelsRequest{})
-	if err != nil {
-		return nil, err
-	}
-	resp := &spexv1.ListModelsResponse{Failures: failures}
-	ctx, cancel := n.checkContext(ctx)
-	defer cancel()
-	for _, v := range n.catalog.machine.Specs(req.GetNamespace()) {
-		resp.Models = append(resp.Models, n.modelInfo(ctx, v, api.CheckedInList(v)))
-	}
-	return resp, nil
-}
-
-// ReadModel returns a model with its transitions in order, and how often they happened.
-func (n *Node) ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*spexv1.GetModelResponse, error) {
-	counts, failures, err := n.gatherModels(ctx, &peerv1.ReadModelsRequest{Namespace: req.GetNamespace(), Spec: req.GetSpec(), Series: req.GetSeries()})
-	if err != nil {
-		return nil, err
-	}
-	v, err := n.catalog.spec(ctx, req.GetNamespace(), req.GetSpec(), req.GetSpecVersion())
-	if err != nil {
-		return nil, err
-	}
-	resp := api.Model(n.catalog.machine, &v, counts)
-	resp.Info, resp.Failures = n.checkedInfo(ctx, v), failures
-	return resp, nil
-}
-
 // GetModel returns a model and its transitions, without how often they happened. Version 0
 // means the newest version.
 func (n *Node) GetModel(ctx context.Context, namespace, name string, version uint64) (*spexv1.ModelInfo, []*typesv1.Transition, error) {
@@ -118,32 +87,4 @@ func (n *Node) ImportModel(ctx context.Context, namespace, name string, learning
 // ReplaceModel replaces the transitions of a model; see TakeModel.
 func (n *Node) ReplaceModel(ctx context.Context, namespace, name string, learning bool, transitions []*typesv1.Transition) (*spexv1.ImportModelResponse, error) {
 	return n.TakeModel(ctx, &spexv1.ImportModelRequest{Namespace: namespace, Spec: name, Learning: learning, Transitions: transitions, Mode: spexv1.ImportMode_IMPORT_MODE_REPLACE})
-}
-
-// TakeModel imports the transitions of the request into the model of the newest version of
-// a specification. It adds them to the model, or replaces the model with them. If the model
-// is sealed, TakeModel returns after every shard has the transitions.
-func (n *Node) TakeModel(ctx context.Context, req *spexv1.ImportModelRequest) (*spexv1.ImportModelResponse, error) {
-	v, err := n.catalog.newestSpec(ctx, req.GetNamespace(), req.GetSpec(), 0)
-	if err != nil {
-		return nil, err
-	}
-	content, forbidden, err := api.Import(n.catalog.machine, v, req)
-	if err != nil {
-		return nil, err
-	}
-	res, err := n.catalog.proposePayload(ctx, content, func(p *statev1.Payload) *statev1.Command {
-		return &statev1.Command{Kind: &statev1.Command_ImportModel{ImportModel: &statev1.ImportModel{Namespace: req.GetNamespace(), Spec: req.GetSpec(), Payload: p}}}
-	})
-	if err != nil {
-		return nil, err
-	}
-	m, err := n.adopted(ctx, v.Key, 0)
-	if err != nil {
-		return nil, err
-	}
-	v.Model = m
-	return &spexv1.ImportModelResponse{
-		Model: n.checkedInfo(ctx, v), Added: uint32(res.Added), Removed: uint32(res.Removed), CatalogIndex: res.Index, Forbidden: forbidden,
-	}, nil
 }

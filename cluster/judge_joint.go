@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/model"
@@ -32,9 +31,7 @@ func (c *catalog) jointLoop(ctx context.Context) {
 func (c *catalog) joint() *models.Joint {
 	return &models.Joint{
 		Catalog: c.machine, Compute: c.node.judge.Compute,
-		Checker: func(v fsm.SpecView) (*model.Checker, error) {
-			return api.Checker(c.node.judge.CacheAfter(c.machine.Restored()), c.machine, v)
-		},
+		Checker: func(v fsm.SpecView) (*model.Checker, error) { return c.node.judge.Checker(c.machine, v) },
 		Record: func(ctx context.Context, cmds []*statev1.Command) error {
 			ctx, cancel := context.WithTimeout(ctx, c.node.cfg.RouteBudget)
 			defer cancel()

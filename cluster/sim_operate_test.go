@@ -24,7 +24,7 @@ func (w *world) operate() {
 		w.seal(p)
 	case n == 5:
 		w.trace("learn at %s", p.id)
-		_, _ = p.node.changeMode(ctx, simSpec, typesv1.ModelMode_MODEL_MODE_LEARNING, 0)
+		_, _ = p.node.service().ChangeMode(ctx, simSpec, typesv1.ModelMode_MODEL_MODE_LEARNING, 0)
 	case n < 12:
 		w.move(ctx, p)
 	default:
@@ -38,7 +38,7 @@ func (w *world) seal(p *worldProc) {
 	ctx, cancel := context.WithTimeout(callctx.WithPrincipal(p.node.ctx, "operator"), roundTime)
 	defer cancel()
 	timeout := time.Duration(1+w.rng.IntN(120)) * time.Second
-	_, _ = p.node.changeMode(ctx, simSpec, typesv1.ModelMode_MODEL_MODE_SEALING, timeout)
+	_, _ = p.node.service().ChangeMode(ctx, simSpec, typesv1.ModelMode_MODEL_MODE_SEALING, timeout)
 }
 
 // direct does what an operator may do to placement: pause or resume it, change the number of

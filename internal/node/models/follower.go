@@ -235,7 +235,3 @@ func (r *Follower) firstVersion(key fsm.SpecKey) uint64 {
 	}
 	return r.Catalog.FirstVersion(key)
 }
-
-func unavailable(format string, args ...any) *fsm.Error {
-	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
-}

@@ -77,8 +77,8 @@ func NewJudge(before func(fsm.Case), log *slog.Logger) *Judge {
 
 type judgeCache = model.Cache[api.ModelKey, pendingKey]
 
-// CacheAfter returns the cache for a machine with this newest restore, which may be nil.
-func (j *Judge) CacheAfter(r *statev1.Restore) *judgeCache {
+// cacheAfter returns the cache for a machine with this newest restore, which may be nil.
+func (j *Judge) cacheAfter(r *statev1.Restore) *judgeCache {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.caches[r.GetRevision()] == nil {
@@ -105,7 +105,7 @@ func (j *Judge) Judge(cluster fsm.Cluster, shard uint32, machine *fsm.Shard, c f
 // compute looks up a judgement. If there is none, it starts to compute the judgement and
 // waits up to quickVerdict for the result.
 func (j *Judge) compute(vk verdictKey, machine *fsm.Shard, c fsm.Case, again signal.Wake) (res model.Judgement, known bool, err error) {
-	cache := j.CacheAfter(machine.Restored())
+	cache := j.cacheAfter(machine.Restored())
 	look := func() (model.Judgement, bool) { return cache.Judgement(vk.ModelKey, vk.pendingKey, vk.transition) }
 	if res, known = look(); known {
 		return res, true, nil
@@ -118,7 +118,7 @@ func (j *Judge) compute(vk verdictKey, machine *fsm.Shard, c fsm.Case, again sig
 	}
 	j.mu.Unlock()
 	var failure error // owned by the computation until done is closed
-	done := j.StartComputation(vk, c.Spec, func() {
+	done := j.startComputation(vk, c.Spec, func() {
 		if j.before != nil {
 			j.before(c)
 		}
@@ -163,17 +163,17 @@ func (j *Judge) turnLocked(key fsm.SpecKey, again signal.Wake) {
 // computation has ended, even by a panic. If ctx ends first, Compute returns its error, and the computation continues.
 func (j *Judge) Compute(ctx context.Context, key any, about fsm.SpecKey, f func()) error {
 	select {
-	case <-j.StartComputation(key, about, f):
+	case <-j.startComputation(key, about, f):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// StartComputation runs f on its own goroutine, unless a computation with the same key is
+// startComputation runs f on its own goroutine, unless a computation with the same key is
 // running. The returned channel is closed when the computation ends. After Close,
-// StartComputation starts nothing, and the channel is never closed.
-func (j *Judge) StartComputation(key any, load fsm.SpecKey, f func()) <-chan struct{} {
+// startComputation starts nothing, and the channel is never closed.
+func (j *Judge) startComputation(key any, load fsm.SpecKey, f func()) <-chan struct{} {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if c := j.computing[key]; c != nil {

@@ -1,12 +1,10 @@
-package cluster
+package models
 
 import (
 	"context"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/callctx"
-	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -18,22 +16,22 @@ import (
 //  2. When all shards have done so, this node looks for transitions that the
 //     specification forbids, and the catalog publishes the model.
 //  3. When all shards have logged the published model, SealModel returns.
-func (n *Node) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (*spexv1.SealModelResponse, error) {
-	v, err := n.catalog.newestSpec(ctx, req.GetNamespace(), req.GetSpec(), 0)
+func (n *Service) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (*spexv1.SealModelResponse, error) {
+	v, err := n.newestSpec(ctx, req.GetNamespace(), req.GetSpec(), 0)
 	if err != nil {
 		return nil, err
 	}
 	if api.Narrows(v) {
 		return n.narrow(ctx, v)
 	}
-	timeout := min(sealTimeout, callctx.Share(ctx, 9, 10, sealTimeout))
-	held := api.Introduces(n.catalog.machine.Cluster())
+	timeout := n.SealTimeout(ctx)
+	held := api.Introduces(n.Catalog.Cluster())
 	if !held {
 		// The feature level of the cluster is too low for FinishSeal, so the catalog publishes
 		// the model as soon as the last shard has acknowledged the seal. Therefore check the
 		// transitions now, as far as the catalog knows them.
-		content, _, _ := n.catalog.machine.ModelTransitions(v.Key)
-		if _, err := api.FindForbidden(v.Definition, content, api.Settled(n.catalog.machine, v.Key), req.GetForbidden()); err != nil {
+		content, _, _ := n.Catalog.ModelTransitions(v.Key)
+		if _, err := api.FindForbidden(v.Definition, content, api.Settled(n.Catalog, v.Key), req.GetForbidden()); err != nil {
 			return nil, err
 		}
 	}
@@ -52,31 +50,31 @@ func (n *Node) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (*sp
 		return nil, err
 	}
 	v.Model = m
-	return &spexv1.SealModelResponse{Model: n.checkedInfo(ctx, v), CatalogIndex: res.Index, Forbidden: forbidden, Warnings: api.Warnings(n.catalog.machine, v)}, nil
+	return &spexv1.SealModelResponse{Model: n.checkedInfo(ctx, v), CatalogIndex: res.Index, Forbidden: forbidden, Warnings: api.Warnings(n.Catalog, v)}, nil
 }
 
 // finishSeal waits until all shards have handed over what they learned, and then ends the seal
 // with the given mode revision. It publishes the sealed model. If the model has a forbidden
 // transition and the request has ACTION_REFUSE, finishSeal returns the model to learning
 // instead.
-func (n *Node) finishSeal(ctx context.Context, v fsm.SpecView, revision uint64, ask *spexv1.Forbidden) ([]*typesv1.Transition, error) {
+func (n *Service) finishSeal(ctx context.Context, v fsm.SpecView, revision uint64, ask *spexv1.Forbidden) ([]*typesv1.Transition, error) {
 	var m fsm.ModelStatus
-	err := n.catalog.await(ctx, func() (bool, error) {
-		m, _ = n.catalog.machine.Model(v.Key)
-		return m.ModeRevision != revision || m.Mode != typesv1.ModelMode_MODEL_MODE_SEALING || n.catalog.acknowledgedByAll(m), nil
+	err := n.Await(ctx, func() (bool, error) {
+		m, _ = n.Catalog.Model(v.Key)
+		return m.ModeRevision != revision || m.Mode != typesv1.ModelMode_MODEL_MODE_SEALING || n.acknowledgedByAll(m), nil
 	})
 	if err != nil || m.ModeRevision != revision || m.Mode != typesv1.ModelMode_MODEL_MODE_SEALING {
 		return nil, nil // SealModel gets the result from n.adopted
 	}
-	content, _, _ := n.catalog.machine.ModelTransitions(v.Key)
-	found, err := api.FindForbidden(v.Definition, content, api.Settled(n.catalog.machine, v.Key), ask)
+	content, _, _ := n.Catalog.ModelTransitions(v.Key)
+	found, err := api.FindForbidden(v.Definition, content, api.Settled(n.Catalog, v.Key), ask)
 	if err != nil {
 		if _, failed := n.setMode(ctx, &statev1.ChangeModelMode{Spec: v.Key.Proto(), Mode: typesv1.ModelMode_MODEL_MODE_LEARNING, IfModeRevision: revision}); failed != nil {
-			n.log.Warn("the seal was refused, but the model could not be set back to learning: it may stay in the mode sealing until the deadline of the seal, or until `spex model learn`", "spec", v.Key.Name, "error", failed)
+			n.Log.Warn("the seal was refused, but the model could not be set back to learning: it may stay in the mode sealing until the deadline of the seal, or until `spex model learn`", "spec", v.Key.Name, "error", failed)
 		}
 		return nil, err
 	}
-	_, err = n.catalog.proposePayload(ctx, found.EndSeal(), func(p *statev1.Payload) *statev1.Command {
+	_, err = n.Upload(ctx, found.EndSeal(), func(p *statev1.Payload) *statev1.Command {
 		return &statev1.Command{Kind: &statev1.Command_FinishSeal{FinishSeal: &statev1.FinishSeal{Spec: v.Key.Proto(), IfModeRevision: revision, Payload: p}}}
 	})
 	return found.Listed(), err
@@ -85,17 +83,17 @@ func (n *Node) finishSeal(ctx context.Context, v fsm.SpecView, revision uint64, 
 // narrow seals a model that began as its specification, and is therefore sealed from the
 // beginning: it reduces the model to the transitions that have happened, and those that a
 // reviewer accepted.
-func (n *Node) narrow(ctx context.Context, v fsm.SpecView) (*spexv1.SealModelResponse, error) {
-	counts, failures, err := n.gatherModels(ctx, &peerv1.ReadModelsRequest{Namespace: v.Key.Namespace, Spec: v.Key.Name})
+func (n *Service) narrow(ctx context.Context, v fsm.SpecView) (*spexv1.SealModelResponse, error) {
+	counts, failures, err := n.Gather(ctx, v.Key, false)
 	if err != nil {
 		return nil, err
 	}
 	if len(failures) > 0 {
 		return nil, unavailable("shard %d did not report which transitions have happened, so the model of %q stays as it is: try again", failures[0].GetShard(), v.Key.Name)
 	}
-	narrow := api.Narrow(n.catalog.machine, v.Key, counts)
+	narrow := api.Narrow(n.Catalog, v.Key, counts)
 	if narrow == nil {
-		return &spexv1.SealModelResponse{Model: n.checkedInfo(ctx, v), CatalogIndex: n.catalog.machine.Applied()}, nil
+		return &spexv1.SealModelResponse{Model: n.checkedInfo(ctx, v), CatalogIndex: n.Catalog.Applied()}, nil
 	}
 	resp, err := n.TakeModel(ctx, narrow)
 	return &spexv1.SealModelResponse{Model: resp.GetModel(), CatalogIndex: resp.GetCatalogIndex()}, err

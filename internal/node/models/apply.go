@@ -1,0 +1,82 @@
+package models
+
+import (
+	"context"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// ApplySpecification makes s the version with which new instances begin. It creates a new
+// version, unless an earlier version has the same content. It waits briefly until the other nodes know.
+func (n *Service) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
+	if err := n.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	cluster := n.Catalog.Cluster()
+	if err := api.CheckFeatures(cluster, s); err != nil {
+		return nil, err
+	}
+	before, _ := n.Catalog.Spec(namespace, s.GetName(), 0)
+	intro := &statev1.Introduction{Specification: s}
+	var res *fsm.CatalogResult
+	var err error
+	if api.Introduces(cluster) {
+		if _, same := n.Catalog.SameVersion(namespace, s); !same && before.Model.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+			// The new model also adopts what the shards have learned, so they first hand
+			// that over to the catalog. If a shard does not answer, the new model must
+			// learn again what only that shard knows.
+			if _, _, err = n.Gather(ctx, fsm.SpecKey{}, false); err != nil {
+				return nil, err
+			}
+		}
+		intro = api.Introduction(n.Catalog, before, namespace, s)
+		res, err = n.Upload(ctx, intro, func(p *statev1.Payload) *statev1.Command {
+			return &statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: namespace, Name: s.GetName(), Payload: p}}}
+		})
+	} else {
+		res, err = n.Upload(ctx, s, func(p *statev1.Payload) *statev1.Command {
+			return &statev1.Command{Kind: &statev1.Command_ApplySpecification{ApplySpecification: &statev1.ApplySpecification{Namespace: namespace, Name: s.GetName(), Payload: p}}}
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp := api.Applied(n.Catalog, before, namespace, s, intro, res)
+	// A node that knows no version at all asks the catalog's leader, so the very first one need not wait.
+	if first := before.Key.Version == 0 && res.Version == 1; !first && (res.Changed || res.Version != before.Key.Version) {
+		n.AwaitSpread(ctx, res.Index)
+	}
+	return resp, nil
+}
+
+// TakeModel imports the transitions of the request into the model of the newest version of
+// a specification. It adds them to the model, or replaces the model with them. If the model
+// is sealed, TakeModel returns after every shard has the transitions.
+func (n *Service) TakeModel(ctx context.Context, req *spexv1.ImportModelRequest) (*spexv1.ImportModelResponse, error) {
+	v, err := n.newestSpec(ctx, req.GetNamespace(), req.GetSpec(), 0)
+	if err != nil {
+		return nil, err
+	}
+	content, forbidden, err := api.Import(n.Catalog, v, req)
+	if err != nil {
+		return nil, err
+	}
+	res, err := n.Upload(ctx, content, func(p *statev1.Payload) *statev1.Command {
+		return &statev1.Command{Kind: &statev1.Command_ImportModel{ImportModel: &statev1.ImportModel{Namespace: req.GetNamespace(), Spec: req.GetSpec(), Payload: p}}}
+	})
+	if err != nil {
+		return nil, err
+	}
+	m, err := n.adopted(ctx, v.Key, 0)
+	if err != nil {
+		return nil, err
+	}
+	v.Model = m
+	return &spexv1.ImportModelResponse{
+		Model: n.checkedInfo(ctx, v), Added: uint32(res.Added), Removed: uint32(res.Removed), CatalogIndex: res.Index, Forbidden: forbidden,
+	}, nil
+}

@@ -1,0 +1,59 @@
+package models
+
+import (
+	"context"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// ListModels lists the models of the specifications of a namespace.
+func (n *Service) ListModels(ctx context.Context, req *spexv1.ListModelsRequest) (*spexv1.ListModelsResponse, error) {
+	_, failures, err := n.Gather(ctx, fsm.SpecKey{}, false)
+	if err != nil {
+		return nil, err
+	}
+	resp := &spexv1.ListModelsResponse{Failures: failures}
+	ctx, cancel := n.CheckContext(ctx)
+	defer cancel()
+	for _, v := range n.Catalog.Specs(req.GetNamespace()) {
+		resp.Models = append(resp.Models, n.modelInfo(ctx, v, api.CheckedInList(v)))
+	}
+	return resp, nil
+}
+
+// ReadModel returns a model with its transitions in order, and how often they happened.
+func (n *Service) ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*spexv1.GetModelResponse, error) {
+	counts, failures, err := n.Gather(ctx, fsm.SpecKey{Namespace: req.GetNamespace(), Name: req.GetSpec(), Version: req.GetSpecVersion()}, req.GetSeries())
+	if err != nil {
+		return nil, err
+	}
+	v, err := n.Spec(ctx, req.GetNamespace(), req.GetSpec(), req.GetSpecVersion())
+	if err != nil {
+		return nil, err
+	}
+	resp := api.Model(n.Catalog, &v, counts)
+	resp.Info, resp.Failures = n.checkedInfo(ctx, v), failures
+	return resp, nil
+}
+
+// modelInfo returns the description of a model for an answer. If check is set, the
+// description also states whether the model is equivalent to its specification, provided
+// that this is known before ctx ends.
+func (n *Service) modelInfo(ctx context.Context, v fsm.SpecView, check bool) *spexv1.ModelInfo {
+	info := api.ModelInfo(v.Model, n.Catalog.Cluster().Shards)
+	if !check {
+		return info
+	}
+	info.Equivalent = n.Equivalent(ctx, v)
+	return info
+}
+
+// checkedInfo calls modelInfo with check set, for an answer about one model. It waits no
+// longer than CheckContext allows.
+func (n *Service) checkedInfo(ctx context.Context, v fsm.SpecView) *spexv1.ModelInfo {
+	ctx, cancel := n.CheckContext(ctx)
+	defer cancel()
+	return n.modelInfo(ctx, v, true)
+}

@@ -1,0 +1,75 @@
+package models
+
+import (
+	"context"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+func (n *Service) review() *api.Review {
+	return &api.Review{Catalog: n.Catalog, Spec: n.newestSpec, Seen: n.seenToDeviate, Compare: n.Compare, Change: n.Propose}
+}
+
+// AcceptDeviations adds transitions to a model; see api.Review.Accept for the conditions.
+// If the model is sealed, AcceptDeviations returns after every shard works with the new
+// model.
+func (n *Service) AcceptDeviations(ctx context.Context, req *spexv1.AcceptDeviationsRequest) (*spexv1.AcceptDeviationsResponse, error) {
+	v, resp, err := n.review().Accept(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if v.Model, err = n.adopted(ctx, v.Key, 0); err != nil {
+		return nil, err
+	}
+	resp.Model = n.checkedInfo(ctx, v)
+	return resp, nil
+}
+
+// seenToDeviate returns an error if no step has ever deviated by one of the transitions: such
+// a transition is probably a typing error. If the catalog does not know a transition,
+// seenToDeviate asks the shards. The catalog may lack a deviation because a shard has not
+// handed it over yet, or because the catalog is full.
+func (n *Service) seenToDeviate(ctx context.Context, key fsm.SpecKey, list []*typesv1.Transition) error {
+	open := api.Unseen(n.Catalog, key, list)
+	if len(open) == 0 {
+		return nil
+	}
+	resp, err := n.Deviations(ctx, &spexv1.ListDeviationsRequest{
+		Namespace: key.Namespace, Spec: key.Name, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Limit: fsm.MaxDeviations,
+	})
+	if err != nil {
+		return err
+	}
+	err = api.NotSeen(key, open, resp.GetDeviations())
+	if err != nil && (len(resp.GetFailures()) > 0 || resp.GetTruncated() && !resp.GetOnlyOverflow()) {
+		return unavailable("not all deviations could be read from the shards: try again. Among the deviations that were read, %v", err)
+	}
+	return err
+}
+
+// RejectDeviations records the decision of a reviewer that deviations are wrong.
+func (n *Service) RejectDeviations(ctx context.Context, req *spexv1.RejectDeviationsRequest) (*spexv1.RejectDeviationsResponse, error) {
+	v, resp, err := n.review().Reject(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if m, ok := n.Catalog.Model(v.Key); ok {
+		v.Model = m
+	}
+	resp.Model = n.checkedInfo(ctx, v)
+	return resp, nil
+}
+
+// ListModelHistory returns the events of a model, the newest first.
+func (n *Service) ListModelHistory(ctx context.Context, req *spexv1.ListModelHistoryRequest) (*spexv1.ListModelHistoryResponse, error) {
+	v, err := n.newestSpec(ctx, req.GetNamespace(), req.GetSpec(), req.GetSpecVersion())
+	if err != nil {
+		return nil, err
+	}
+	events, m, _ := n.Catalog.ModelHistory(v.Key)
+	v.Model = m
+	return api.History(n.modelInfo(ctx, v, false), events, req.GetLimit()), nil
+}

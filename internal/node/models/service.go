@@ -1,0 +1,65 @@
+package models
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Service answers the requests about models, which the caller has validated. Its fields are all that this needs. Its
+// methods may be called concurrently, and then so are the functions.
+type Service struct {
+	// Catalog has what this process knows of the models. Refresh returns once it has everything that was acknowledged
+	// before the call. Spec finds a version in it, 0 for the newest, or says that there is none.
+	Catalog *fsm.Catalog
+	Refresh func(context.Context) error
+	Spec    func(ctx context.Context, namespace, name string, version uint64) (fsm.SpecView, error)
+
+	// Propose has the catalog apply a command, and returns once Catalog shows the effect. Upload does the same for a
+	// command whose payload may be too large for one entry.
+	Propose func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error)
+	Upload  func(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) (*fsm.CatalogResult, error)
+	// Await waits for the shards to follow a command: it calls cond now, and after each change of Catalog, until cond is
+	// done or fails.
+	Await func(ctx context.Context, cond func() (done bool, err error)) error
+	// AwaitSpread waits briefly until the other nodes have applied an index of the catalog.
+	AwaitSpread func(ctx context.Context, index uint64)
+	// SealTimeout returns how long a seal that begins now may wait for the shards.
+	SealTimeout func(context.Context) time.Duration
+
+	// Gather returns once Catalog has what the shards learned before the call, but for the shards that it names as failed.
+	// If key has a name, it also returns how often the transitions of that specification happened, with series over time.
+	Gather func(ctx context.Context, key fsm.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error)
+	// Deviations lists the deviations that the shards have.
+	Deviations func(context.Context, *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error)
+
+	// CheckContext bounds how long an answer waits for results that it can do without.
+	CheckContext func(context.Context) (context.Context, context.CancelFunc)
+	// Equivalent reports whether a model is equivalent to its specification, and nil if that is not known in time.
+	Equivalent func(ctx context.Context, v fsm.SpecView) *bool
+	// Compare is api.Review.Compare.
+	Compare func(ctx context.Context, v fsm.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error)
+
+	// Log gets the failures that no caller is told.
+	Log *slog.Logger
+}
+
+// newestSpec finds a version like Spec does, but the result reflects everything that was acknowledged before the call.
+func (n *Service) newestSpec(ctx context.Context, namespace, name string, version uint64) (fsm.SpecView, error) {
+	if err := n.Refresh(ctx); err != nil {
+		return fsm.SpecView{}, err
+	}
+	return n.Spec(ctx, namespace, name, version)
+}
+
+func unavailable(format string, args ...any) *fsm.Error {
+	return fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, format, args...)
+}
