@@ -22,9 +22,15 @@ func (n *Node) service() *models.Service {
 	c := n.catalog
 	return &models.Service{
 		Catalog: c.machine, Refresh: c.refresh, Spec: c.spec,
+		// No node can keep the commands of the others out: the catalog checks each command when it applies it.
+		Alone:   func(_ context.Context, f func() error) error { return f() },
 		Propose: c.propose, Upload: c.proposePayload, Await: c.await, AwaitSpread: n.awaitSpread,
 		SealTimeout: func(ctx context.Context) time.Duration {
 			return min(sealTimeout, callctx.Share(ctx, 9, 10, sealTimeout))
+		},
+		StillSealing: func(key fsm.SpecKey, refusal, failure error) error {
+			n.log.Warn("the seal was refused, but the model could not be set back to learning: it may stay in the mode sealing until the deadline of the seal, or until `spex model learn`", "spec", key.Name, "error", failure)
+			return refusal
 		},
 		Gather: func(ctx context.Context, key fsm.SpecKey, series bool) (api.Counts, []*spexv1.ShardFailure, error) {
 			return n.gatherModels(ctx, &peerv1.ReadModelsRequest{Namespace: key.Namespace, Spec: key.Name, Series: series})
@@ -36,7 +42,6 @@ func (n *Node) service() *models.Service {
 			defer cancel()
 			return n.judge.CompareAccepted(ctx, c.machine, v, list)
 		},
-		Log: n.log,
 	}
 }
 

@@ -13,6 +13,10 @@ import (
 // ApplySpecification makes s the version with which new instances begin. It creates a new
 // version, unless an earlier version has the same content. It waits briefly until the other nodes know.
 func (n *Service) ApplySpecification(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
+	return alone(ctx, n, func() (*spexv1.ApplySpecificationResponse, error) { return n.apply(ctx, namespace, s) })
+}
+
+func (n *Service) apply(ctx context.Context, namespace string, s *typesv1.Specification) (*spexv1.ApplySpecificationResponse, error) {
 	if err := n.Refresh(ctx); err != nil {
 		return nil, err
 	}
@@ -61,7 +65,20 @@ func (n *Service) TakeModel(ctx context.Context, req *spexv1.ImportModelRequest)
 	if err != nil {
 		return nil, err
 	}
-	content, forbidden, err := api.Import(n.Catalog, v, req)
+	resp, err := alone(ctx, n, func() (*spexv1.ImportModelResponse, error) { return n.take(ctx, &v, req) })
+	if err != nil {
+		return nil, err
+	}
+	resp.Model = n.checkedInfo(ctx, v)
+	return resp, nil
+}
+
+// take makes the change of TakeModel, and sets v.Model to the new model.
+func (n *Service) take(ctx context.Context, v *fsm.SpecView, req *spexv1.ImportModelRequest) (*spexv1.ImportModelResponse, error) {
+	if m, ok := n.Catalog.Model(v.Key); ok { // it may have changed while Alone waited
+		v.Model = m
+	}
+	content, forbidden, err := api.Import(n.Catalog, *v, req)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +93,5 @@ func (n *Service) TakeModel(ctx context.Context, req *spexv1.ImportModelRequest)
 		return nil, err
 	}
 	v.Model = m
-	return &spexv1.ImportModelResponse{
-		Model: n.checkedInfo(ctx, v), Added: uint32(res.Added), Removed: uint32(res.Removed), CatalogIndex: res.Index, Forbidden: forbidden,
-	}, nil
+	return &spexv1.ImportModelResponse{Added: uint32(res.Added), Removed: uint32(res.Removed), CatalogIndex: res.Index, Forbidden: forbidden}, nil
 }

@@ -34,7 +34,9 @@ func (n *Service) LearnModel(ctx context.Context, req *spexv1.LearnModelRequest)
 
 // ChangeMode proposes a mode for a model, and does not wait for the shards. timeout is the time for a seal.
 func (n *Service) ChangeMode(ctx context.Context, key fsm.SpecKey, mode typesv1.ModelMode, timeout time.Duration) (*fsm.CatalogResult, error) {
-	return n.setMode(ctx, &statev1.ChangeModelMode{Spec: key.Proto(), Mode: mode, TimeoutNanos: int64(timeout)})
+	return alone(ctx, n, func() (*fsm.CatalogResult, error) {
+		return n.setMode(ctx, &statev1.ChangeModelMode{Spec: key.Proto(), Mode: mode, TimeoutNanos: int64(timeout)})
+	})
 }
 
 func (n *Service) setMode(ctx context.Context, change *statev1.ChangeModelMode) (*fsm.CatalogResult, error) {

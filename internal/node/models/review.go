@@ -5,12 +5,16 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 func (n *Service) review() *api.Review {
-	return &api.Review{Catalog: n.Catalog, Spec: n.newestSpec, Seen: n.seenToDeviate, Compare: n.Compare, Change: n.Propose}
+	change := func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+		return alone(ctx, n, func() (*fsm.CatalogResult, error) { return n.Propose(ctx, cmd) })
+	}
+	return &api.Review{Catalog: n.Catalog, Spec: n.newestSpec, Seen: n.seenToDeviate, Compare: n.Compare, Change: change}
 }
 
 // AcceptDeviations adds transitions to a model; see api.Review.Accept for the conditions.

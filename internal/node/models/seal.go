@@ -24,6 +24,16 @@ func (n *Service) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (
 	if api.Narrows(v) {
 		return n.narrow(ctx, v)
 	}
+	resp, err := alone(ctx, n, func() (*spexv1.SealModelResponse, error) { return n.seal(ctx, &v, req) })
+	if err != nil {
+		return nil, err
+	}
+	resp.Model, resp.Warnings = n.checkedInfo(ctx, v), api.Warnings(n.Catalog, v)
+	return resp, nil
+}
+
+// seal takes the three steps of SealModel, and sets v.Model to the sealed model.
+func (n *Service) seal(ctx context.Context, v *fsm.SpecView, req *spexv1.SealModelRequest) (*spexv1.SealModelResponse, error) {
 	timeout := n.SealTimeout(ctx)
 	held := api.Introduces(n.Catalog.Cluster())
 	if !held {
@@ -41,7 +51,7 @@ func (n *Service) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (
 	}
 	var forbidden []*typesv1.Transition
 	if held {
-		if forbidden, err = n.finishSeal(ctx, v, res.Version, req.GetForbidden()); err != nil {
+		if forbidden, err = n.finishSeal(ctx, *v, res.Version, req.GetForbidden()); err != nil {
 			return nil, err
 		}
 	}
@@ -50,7 +60,7 @@ func (n *Service) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (
 		return nil, err
 	}
 	v.Model = m
-	return &spexv1.SealModelResponse{Model: n.checkedInfo(ctx, v), CatalogIndex: res.Index, Forbidden: forbidden, Warnings: api.Warnings(n.Catalog, v)}, nil
+	return &spexv1.SealModelResponse{CatalogIndex: res.Index, Forbidden: forbidden}, nil
 }
 
 // finishSeal waits until all shards have handed over what they learned, and then ends the seal
@@ -70,7 +80,7 @@ func (n *Service) finishSeal(ctx context.Context, v fsm.SpecView, revision uint6
 	found, err := api.FindForbidden(v.Definition, content, api.Settled(n.Catalog, v.Key), ask)
 	if err != nil {
 		if _, failed := n.setMode(ctx, &statev1.ChangeModelMode{Spec: v.Key.Proto(), Mode: typesv1.ModelMode_MODEL_MODE_LEARNING, IfModeRevision: revision}); failed != nil {
-			n.Log.Warn("the seal was refused, but the model could not be set back to learning: it may stay in the mode sealing until the deadline of the seal, or until `spex model learn`", "spec", v.Key.Name, "error", failed)
+			return nil, n.StillSealing(v.Key, err, failed)
 		}
 		return nil, err
 	}

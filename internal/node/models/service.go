@@ -2,7 +2,6 @@ package models
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -23,17 +22,22 @@ type Service struct {
 	Refresh func(context.Context) error
 	Spec    func(ctx context.Context, namespace, name string, version uint64) (fsm.SpecView, error)
 
+	// Alone runs f, a change that reads Catalog and then proposes. It may keep all other commands out meanwhile, but need
+	// not. If it fails, f may still be running. Only f calls Propose and Upload.
+	Alone func(ctx context.Context, f func() error) error
 	// Propose has the catalog apply a command, and returns once Catalog shows the effect. Upload does the same for a
 	// command whose payload may be too large for one entry.
 	Propose func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error)
 	Upload  func(ctx context.Context, content proto.Message, command func(*statev1.Payload) *statev1.Command) (*fsm.CatalogResult, error)
 	// Await waits for the shards to follow a command: it calls cond now, and after each change of Catalog, until cond is
-	// done or fails.
+	// done or fails. If the shards follow before Propose and Upload return, there is nothing to wait for: it calls cond once.
 	Await func(ctx context.Context, cond func() (done bool, err error)) error
 	// AwaitSpread waits briefly until the other nodes have applied an index of the catalog.
 	AwaitSpread func(ctx context.Context, index uint64)
 	// SealTimeout returns how long a seal that begins now may wait for the shards.
 	SealTimeout func(context.Context) time.Duration
+	// StillSealing returns the error of a seal that was refused, and whose model then failed to return to learning.
+	StillSealing func(key fsm.SpecKey, refusal, failure error) error
 
 	// Gather returns once Catalog has what the shards learned before the call, but for the shards that it names as failed.
 	// If key has a name, it also returns how often the transitions of that specification happened, with series over time.
@@ -47,9 +51,6 @@ type Service struct {
 	Equivalent func(ctx context.Context, v fsm.SpecView) *bool
 	// Compare is api.Review.Compare.
 	Compare func(ctx context.Context, v fsm.SpecView, list []*typesv1.Transition) (before, after *api.Comparison, err error)
-
-	// Log gets the failures that no caller is told.
-	Log *slog.Logger
 }
 
 // newestSpec finds a version like Spec does, but the result reflects everything that was acknowledged before the call.
@@ -58,6 +59,19 @@ func (n *Service) newestSpec(ctx context.Context, namespace, name string, versio
 		return fsm.SpecView{}, err
 	}
 	return n.Spec(ctx, namespace, name, version)
+}
+
+// alone returns the result of f, which Service.Alone runs.
+func alone[T any](ctx context.Context, n *Service, f func() (*T, error)) (*T, error) {
+	var result *T
+	err := n.Alone(ctx, func() (err error) {
+		result, err = f()
+		return err
+	})
+	if err != nil {
+		return nil, err // f may still be running, and sets result
+	}
+	return result, nil
 }
 
 func unavailable(format string, args ...any) *fsm.Error {
