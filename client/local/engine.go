@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/cluster/timers"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/signal"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -58,6 +59,8 @@ type engine struct {
 	failed       error    // never changes once broken is closed
 
 	cache *model.Cache[api.ModelKey, uint64]
+	// follower keeps the shard in step with the catalog.
+	follower *models.Follower
 	// reader answers reads of instances.
 	reader *api.Reader
 	// verdicts has the callers that wait for a verdict.
@@ -88,6 +91,7 @@ func newEngine(ctx context.Context, opts Options, st storage) (*engine, error) {
 	}
 	e.verdicts.Stop = e.stop
 	e.timers = e.newTimers()
+	e.follower = e.newFollower()
 	e.reader = &api.Reader{ID: shardID, Machine: e.shard, Queries: &query.Cache{}, Now: e.clock}
 	last, err := st.load(e.restore, func(index uint64, to target, entry []byte) error { return e.replay(ctx, index, to, entry) })
 	if err != nil {
@@ -178,6 +182,16 @@ func (e *engine) applyOne(to target, cmd *statev1.Command) (any, error) {
 		return nil, res[0].Err
 	}
 	return res[0].Value, nil
+}
+
+// applyEach applies each command as an entry of its own, until one is refused.
+func (e *engine) applyEach(to target, cmds []*statev1.Command) error {
+	for _, cmd := range cmds {
+		if _, err := e.applyOne(to, cmd); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // settle does the work that follows from stored commands: judgements, changes of the

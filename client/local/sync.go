@@ -1,25 +1,42 @@
 package local
 
 import (
+	"context"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/models"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// newFollower describes the engine to the code that keeps the shard in step with the catalog. Only the loop calls the
+// methods of the follower, and it gives nothing up when a context ends.
+func (e *engine) newFollower() *models.Follower {
+	propose := func(_ context.Context, cmds []*statev1.Command) error { return e.applyEach(toShard, cmds) }
+	return &models.Follower{ID: shardID, Machine: e.shard, Catalog: e.catalog, Principal: principal, Propose: propose, Upload: propose, Report: e.report}
+}
+
+// report applies a report of the shard to the catalog.
+func (e *engine) report(_ context.Context, report *statev1.ReportShard) error {
+	cmd := &statev1.Command{Principal: principal, Kind: &statev1.Command_ReportShard{ReportShard: report}}
+	// Items reach the disk with the entry that takes them out of the outbox, which follows at once.
+	_, err := e.apply(toCatalog, len(report.GetItems()) == 0, cmd)
+	return err
+}
 
 // sync exchanges changes between the shard and the catalog until none are left: the
 // catalog adds what the shard has learned to the models, the shard gets the new content
 // and modes of the models, and a seal in progress completes. Only the loop calls it.
 func (e *engine) sync() error {
 	for changed := false; ; changed = true {
-		handed, err := e.handOver()
-		if err != nil {
+		before := e.index
+		if _, err := e.follower.SendOutbox(context.Background()); err != nil {
 			return err
 		}
-		followed := false
+		handed, followed := e.index != before, false
 		for _, m := range e.catalog.Models() {
 			changed, err := e.followCatalog(m)
 			if err != nil {
@@ -34,18 +51,6 @@ func (e *engine) sync() error {
 			return nil
 		}
 	}
-}
-
-func (e *engine) handOver() (bool, error) {
-	items := e.shard.Outbox(1000)
-	if len(items) == 0 {
-		return false, nil
-	}
-	if _, err := e.apply(toCatalog, false, &statev1.Command{Principal: principal, Kind: &statev1.Command_ReportShard{ReportShard: &statev1.ReportShard{Shard: shardID, Items: items}}}); err != nil {
-		return false, err
-	}
-	_, err := e.apply(toShard, true, &statev1.Command{Principal: principal, Kind: &statev1.Command_AcknowledgeOutbox{AcknowledgeOutbox: &statev1.AcknowledgeOutbox{Through: items[len(items)-1].GetId()}}})
-	return true, err
 }
 
 // followCatalog copies the content and the mode of one model from the catalog to the
