@@ -9,7 +9,6 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/models"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // newFollower describes the engine to the code that keeps the shard in step with the catalog. Only the loop calls the
@@ -31,63 +30,30 @@ func (e *engine) report(_ context.Context, report *statev1.ReportShard) error {
 // catalog adds what the shard has learned to the models, the shard gets the new content
 // and modes of the models, and a seal in progress completes. Only the loop calls it.
 func (e *engine) sync() error {
-	for changed := false; ; changed = true {
+	ctx := context.Background()
+	for first := e.index; ; {
 		before := e.index
-		if _, err := e.follower.SendOutbox(context.Background()); err != nil {
+		if _, err := e.follower.SendOutbox(ctx); err != nil {
 			return err
 		}
-		handed, followed := e.index != before, false
-		for _, m := range e.catalog.Models() {
-			changed, err := e.followCatalog(m)
-			if err != nil {
+		for one := range slices.Chunk(e.catalog.Models(), 1) {
+			if err := e.follower.FollowModels(ctx, one); err != nil {
 				return err
 			}
-			followed = followed || changed
+			// Nothing waits for the only shard to learn again, so it acknowledges only seals.
+			if m := one[0]; models.NeedsEveryShard(m) && !slices.Contains(m.Acknowledged, shardID) {
+				if err := e.follower.Acknowledge(ctx, one); err != nil {
+					return err
+				}
+			}
 		}
-		if !handed && !followed {
-			if changed {
+		if e.index == before {
+			if e.index != first {
 				e.judgeTogether()
 			}
 			return nil
 		}
 	}
-}
-
-// followCatalog copies the content and the mode of one model from the catalog to the
-// shard. For a seal, it also reports to the catalog that the shard has them.
-func (e *engine) followCatalog(m fsm.ModelStatus) (changed bool, err error) {
-	st, known := e.shard.Spec(m.Key)
-	closing := m.Mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
-	if !known && !closing {
-		return false, nil
-	}
-	if st.Behind(e.catalog, m) {
-		content, _, _ := e.catalog.ModelContent(m.Key, st.ModelVersion)
-		err := e.payload(toShard, content, func(p *statev1.Payload) *statev1.Command {
-			return &statev1.Command{Kind: &statev1.Command_ExtendModel{ExtendModel: &statev1.ExtendModel{Spec: m.Key.Proto(), Payload: p}}}
-		}, nil)
-		if err != nil {
-			return false, err
-		}
-		changed = true
-	}
-	if st.ModeRevision < m.ModeRevision && m.Mode != typesv1.ModelMode_MODEL_MODE_ABSENT {
-		if _, err := e.applyOne(toShard, &statev1.Command{Kind: &statev1.Command_SetModelMode{SetModelMode: &statev1.SetModelMode{
-			Spec: m.Key.Proto(), Mode: m.Mode, ModeRevision: m.ModeRevision, ModelVersion: m.Version,
-		}}}); err != nil {
-			return false, err
-		}
-		changed = true
-	}
-	if slices.Contains(m.Acknowledged, shardID) || !closing {
-		return changed, nil
-	}
-	// The shard may acknowledge the seal: the catalog already has everything that the
-	// shard has learned, and the shard learns nothing in the meantime.
-	_, err = e.applyOne(toCatalog, &statev1.Command{Kind: &statev1.Command_ReportShard{ReportShard: &statev1.ReportShard{
-		Shard: shardID, Acknowledgements: []*statev1.ModelAcknowledgement{{Spec: m.Key.Proto(), ModeRevision: m.ModeRevision}},
-	}}})
-	return true, err
 }
 
 // payload applies a command whose payload may be too large for one entry of the log. If

@@ -66,14 +66,24 @@ func (r *Follower) SendOutbox(ctx context.Context) (more bool, err error) {
 // FollowCatalog brings the shard up to date with the catalog: its settings, and the
 // versions and modes of its models.
 func (r *Follower) FollowCatalog(ctx context.Context, models []fsm.ModelStatus) error {
-	var errs []error
 	var modes []*statev1.Command
 	if cluster := r.Catalog.Cluster(); cluster.ID != "" && !r.Machine.Follows(cluster.Settings) {
 		modes = append(modes, &statev1.Command{Principal: r.Principal, Kind: &statev1.Command_SetRetention{SetRetention: cluster.Settings.Retention()}})
 	}
+	return r.follow(ctx, models, modes)
+}
+
+// FollowModels is FollowCatalog without the settings.
+func (r *Follower) FollowModels(ctx context.Context, models []fsm.ModelStatus) error {
+	return r.follow(ctx, models, nil)
+}
+
+// follow brings models up to date on the shard. It proposes their modes last, after the commands that modes already has.
+func (r *Follower) follow(ctx context.Context, models []fsm.ModelStatus, modes []*statev1.Command) error {
+	var errs []error
 	for _, m := range models {
 		st, known := r.Machine.Spec(m.Key)
-		if !known && !needsEveryShard(m) {
+		if !known && !NeedsEveryShard(m) {
 			// The shard installs a specification when the first instance of it begins.
 			continue
 		}
@@ -123,9 +133,9 @@ func (r *Follower) addTable(ctx context.Context, m fsm.ModelStatus) error {
 	})
 }
 
-// needsEveryShard reports whether a model is in a mode that takes effect only after every
+// NeedsEveryShard reports whether a model is in a mode that takes effect only after every
 // shard has logged it, even a shard that does not know the specification.
-func needsEveryShard(m fsm.ModelStatus) bool {
+func NeedsEveryShard(m fsm.ModelStatus) bool {
 	return m.Mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
 }
 
