@@ -81,20 +81,10 @@ func (e *engine) install(key fsm.SpecKey) error {
 		return nil
 	}
 	view, ok := e.catalog.Spec(key.Namespace, key.Name, key.Version)
-	content, m, found := e.catalog.ModelContent(key, 0)
-	if !ok || !found {
+	if !ok {
 		return fsm.NoSpec(key.Namespace, key.Name, key.Version)
 	}
-	table, err := fsm.FrontierTableOf(view.Definition)
-	if err != nil {
-		return err
-	}
-	err = e.payload(toShard, &statev1.SpecificationContent{Specification: view.Definition, Model: content, FrontierTable: table, FirstVersion: e.catalog.FirstVersion(key)}, func(p *statev1.Payload) *statev1.Command {
-		return &statev1.Command{Kind: &statev1.Command_InstallSpecification{InstallSpecification: &statev1.InstallSpecification{
-			Spec: key.Proto(), Payload: p, Mode: m.Mode, ModeRevision: m.ModeRevision,
-		}}}
-	}, nil)
-	if err != nil {
+	if err := e.follower.Install(context.Background(), view); err != nil {
 		return err
 	}
 	return e.sync()
