@@ -184,6 +184,13 @@ func (e *engine) applyOne(to target, cmd *statev1.Command) (any, error) {
 	return res[0].Value, nil
 }
 
+// applyToCatalog is applyOne for the catalog.
+func (e *engine) applyToCatalog(_ context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+	value, err := e.applyOne(toCatalog, cmd)
+	res, _ := value.(*fsm.CatalogResult)
+	return res, err
+}
+
 // applyEach applies each command as an entry of its own, until one is refused.
 func (e *engine) applyEach(to target, cmds []*statev1.Command) error {
 	for _, cmd := range cmds {

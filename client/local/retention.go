@@ -3,15 +3,14 @@ package local
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/models"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
-
-// retireBatch bounds how many versions one round begins to retire.
-const retireBatch = 100
 
 // Retention is how much history the manager keeps. The zero value of a field stands for
 // its default. A cluster has the same settings.
@@ -85,30 +84,19 @@ func (e *engine) retireVersions() {
 
 // retireAll does the work of retireVersions, which runs it on the loop.
 func (e *engine) retireAll() error {
-	for _, key := range e.catalog.Retirable(retireBatch) {
-		if _, err := e.applyOne(toCatalog, &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_RetireSpecification{
-			RetireSpecification: &statev1.RetireSpecification{Spec: key.Proto()},
-		}}); err != nil {
-			return err
-		}
+	ctx := context.Background()
+	if _, err := models.RetireOldVersions(ctx, e.catalog, e.applyToCatalog); err != nil {
+		return err
 	}
-	for _, m := range e.catalog.Models() {
+	for one := range slices.Chunk(e.catalog.Models(), 1) {
+		m := one[0]
 		if !m.Retiring {
 			continue
 		}
-		if e.shard.Droppable(m.Key) {
-			if _, err := e.applyOne(toShard, &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_DropSpecification{
-				DropSpecification: &statev1.DropSpecification{Spec: m.Key.Proto()},
-			}}); err != nil {
-				return err
-			}
+		if err := e.follower.DropRetired(ctx, one); err != nil {
+			return err
 		}
 		if st, _ := e.shard.Spec(m.Key); st.Dropped {
-			if _, err := e.applyOne(toCatalog, &statev1.Command{Principal: "spex/retire", Kind: &statev1.Command_ReportShard{
-				ReportShard: &statev1.ReportShard{Shard: shardID, Dropped: []*statev1.SpecKey{m.Key.Proto()}},
-			}}); err != nil {
-				return err
-			}
 			e.opts.Logger.Info("the manager has retired an old version of a specification", "namespace", m.Key.Namespace, "spec", m.Key.Name, "version", m.Key.Version)
 		}
 	}

@@ -21,6 +21,9 @@ func (e *engine) newFollower() *models.Follower {
 // report applies a report of the shard to the catalog.
 func (e *engine) report(_ context.Context, report *statev1.ReportShard) error {
 	cmd := &statev1.Command{Principal: principal, Kind: &statev1.Command_ReportShard{ReportShard: report}}
+	if len(report.GetDropped()) > 0 {
+		cmd.Principal = "spex/retire"
+	}
 	// Items reach the disk with the entry that takes them out of the outbox, which follows at once.
 	_, err := e.apply(toCatalog, len(report.GetItems()) == 0, cmd)
 	return err
