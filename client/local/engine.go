@@ -38,9 +38,12 @@ type engine struct {
 	jobs chan *job
 	// stop is closed by Close, stopped when the loop has ended.
 	stop, stopped chan struct{}
-	closing       sync.Once
-	closeErr      error
-	timers        *timers.Timers
+	// running ends once stop is closed.
+	running  context.Context
+	cancel   context.CancelFunc
+	closing  sync.Once
+	closeErr error
+	timers   *timers.Timers
 	// identity distinguishes the reports of this directory from the reports of other
 	// directories.
 	identity identity
@@ -89,6 +92,7 @@ func newEngine(ctx context.Context, opts Options, st storage) (*engine, error) {
 	} else {
 		e.shard = fsm.NewShard()
 	}
+	e.running, e.cancel = context.WithCancel(context.Background())
 	e.verdicts.Stop = e.stop
 	e.timers = e.newTimers()
 	e.follower = e.newFollower()
@@ -260,6 +264,7 @@ func (e *engine) Close() error {
 		e.closed = true
 		e.mu.Unlock()
 		close(e.stop)
+		e.cancel()
 		<-e.stopped
 		e.tasks.Wait()
 		if err := e.storage.close(); err != nil {

@@ -8,12 +8,10 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/internal/node/models"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
-
-// jointBatch bounds how many deviations are judged together before the catalog gets the
-// result.
-const jointBatch = 32
 
 // judgeTogether starts to judge the new deviations of the catalog together with the
 // earlier ones: each may be harmless alone, but not all of them together. Only one
@@ -66,42 +64,23 @@ func (e *engine) judgeAllTogether() {
 }
 
 // judgeNext judges the next deviations from one model, and reports whether there may be
-// more of them.
+// more of them. A specification that makes the checker panic must not take down the process.
 func (e *engine) judgeNext(m fsm.ModelStatus) (more bool, err error) {
-	task, ok := e.catalog.JointTask(m.Key, jointBatch)
-	if !ok {
-		return false, nil
-	}
-	judged, err := e.computeTogether(m, task)
-	if err != nil {
-		return false, err
-	}
-	return true, e.alone(context.Background(), func() error {
-		for _, cmd := range api.JudgeDeviations(m.Key, task, judged) {
-			if _, err := e.applyOne(toCatalog, cmd); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-// computeTogether judges the deviations of a task. It returns no judgements if the model
-// has changed since the task was made. A specification that makes the checker panic must
-// not take down the process.
-func (e *engine) computeTogether(m fsm.ModelStatus, task fsm.JointTask) (judged []*typesv1.JointJudgement, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("judging the deviations from version %d of %q together caused a panic: %v\n%s", m.Key.Version, m.Key.Name, p, debug.Stack())
 		}
 	}()
-	m.Version = task.ModelVersion
-	checker, err := api.Checker(e.cache, e.catalog, fsm.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
-	if fsm.ReasonOf(err) == typesv1.Reason_REASON_MODEL_CHANGED {
-		return nil, nil
+	joint := models.Joint{
+		Catalog: e.catalog,
+		Checker: func(v fsm.SpecView) (*model.Checker, error) { return api.Checker(e.cache, e.catalog, v) },
+		Compute: func(_ context.Context, _ any, _ fsm.SpecKey, f func()) error {
+			f() // nothing waits for this goroutine
+			return nil
+		},
+		Record: func(ctx context.Context, cmds []*statev1.Command) error {
+			return e.alone(ctx, func() error { return e.applyEach(toCatalog, cmds) })
+		},
 	}
-	if err != nil {
-		return nil, err
-	}
-	return api.JudgeTogether(task, func() bool { return e.checkOpen() != nil }, checker), nil
+	return joint.JudgeTogether(e.running, m)
 }
