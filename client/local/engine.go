@@ -62,7 +62,8 @@ type engine struct {
 	failed       error    // never changes once broken is closed
 
 	cache *model.Cache[api.ModelKey, uint64]
-	// follower keeps the shard in step with the catalog.
+	// service answers the requests about models, and follower keeps the shard in step with the catalog.
+	service  *models.Service
 	follower *models.Follower
 	// reader answers reads of instances.
 	reader *api.Reader
@@ -95,7 +96,7 @@ func newEngine(ctx context.Context, opts Options, st storage) (*engine, error) {
 	e.running, e.cancel = context.WithCancel(context.Background())
 	e.verdicts.Stop = e.stop
 	e.timers = e.newTimers()
-	e.follower = e.newFollower()
+	e.service, e.follower = e.newService(), e.newFollower()
 	e.reader = &api.Reader{ID: shardID, Machine: e.shard, Queries: &query.Cache{}, Now: e.clock}
 	last, err := st.load(e.restore, func(index uint64, to target, entry []byte) error { return e.replay(ctx, index, to, entry) })
 	if err != nil {

@@ -26,3 +26,11 @@ func clientError(err error) error {
 	d.Shard = 0 // callers must not depend on the id of the only shard
 	return client.ErrorFromDetail(d, api.CodeOf(e.Reason))
 }
+
+// clientResult returns a response, or the error that a caller gets.
+func clientResult[T any](resp *T, err error) (*T, error) {
+	if err != nil {
+		return nil, clientError(err)
+	}
+	return resp, nil
+}

@@ -67,31 +67,15 @@ func (e *engine) ListModels(ctx context.Context, req *spexv1.ListModelsRequest) 
 	if err := api.CheckNamespace(&req.Namespace); err != nil {
 		return nil, clientError(err)
 	}
-	if err := e.checkOpen(); err != nil {
-		return nil, clientError(err)
-	}
-	resp := &spexv1.ListModelsResponse{}
-	for _, v := range e.catalog.Specs(req.Namespace) {
-		resp.Models = append(resp.Models, e.modelInfo(ctx, v, api.CheckedInList(v)))
-	}
-	return resp, nil
+	return clientResult(e.service.ListModels(ctx, req))
 }
 
 // modelInfo describes a model for an answer. With check it adds whether the model is
 // equivalent to its specification, if that is known within the budget of the judge.
 func (e *engine) modelInfo(ctx context.Context, v fsm.SpecView, check bool) *spexv1.ModelInfo {
 	info := api.ModelInfo(v.Model, 1)
-	if !check {
-		return info
-	}
-	var equivalent *bool
-	if e.computeWithin(ctx, v.Key, func() {
-		if c, err := api.Checker(e.cache, e.catalog, v); err == nil {
-			eq, _ := c.Equivalent()
-			equivalent = &eq
-		}
-	}) == nil {
-		info.Equivalent = equivalent
+	if check {
+		info.Equivalent = e.equivalent(ctx, v)
 	}
 	return info
 }
@@ -131,13 +115,10 @@ func (e *engine) computeWithin(ctx context.Context, about fsm.SpecKey, f func())
 
 // ReadModel returns a model with its transitions in order, and how often they happened.
 func (e *engine) ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*spexv1.GetModelResponse, error) {
-	v, err := e.spec(&req.Namespace, "spec", req.Spec, req.SpecVersion)
-	if err != nil {
+	if err := api.CheckNamed(&req.Namespace, "spec", req.Spec); err != nil {
 		return nil, clientError(err)
 	}
-	resp := api.Model(e.catalog, &v, e.counts(v.Key, req.Series))
-	resp.Info = e.modelInfo(ctx, v, true)
-	return resp, nil
+	return clientResult(e.service.ReadModel(ctx, req))
 }
 
 func (e *engine) counts(key fsm.SpecKey, series bool) api.Counts {

@@ -99,13 +99,7 @@ func (e *engine) ListModelHistory(ctx context.Context, req *spexv1.ListModelHist
 	if err := api.CheckModelHistory(req); err != nil {
 		return nil, clientError(err)
 	}
-	v, err := e.spec(&req.Namespace, "spec", req.Spec, req.SpecVersion)
-	if err != nil {
-		return nil, clientError(err)
-	}
-	events, m, _ := e.catalog.ModelHistory(v.Key)
-	v.Model = m
-	return api.History(e.modelInfo(ctx, v, false), events, req.Limit), nil
+	return clientResult(e.service.ListModelHistory(ctx, req))
 }
 
 // withdrawExpired removes from the models the transitions whose acceptance has expired.
