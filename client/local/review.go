@@ -6,17 +6,9 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
-
-func (e *engine) review() *api.Review {
-	find := func(_ context.Context, namespace, name string, version uint64) (fsm.SpecView, error) {
-		return e.spec(&namespace, "spec", name, version)
-	}
-	return &api.Review{Catalog: e.catalog, Spec: find, Seen: e.seenToDeviate, Compare: e.compareAccepted, Change: e.changeCatalog}
-}
 
 // AcceptDeviations adds deviating transitions to a model. Unless the request has Force
 // set, steps must have taken these transitions, and api.Acceptable must return no error for
@@ -25,30 +17,7 @@ func (e *engine) AcceptDeviations(ctx context.Context, req *spexv1.AcceptDeviati
 	if err := api.CheckAccept(req); err != nil {
 		return nil, clientError(err)
 	}
-	v, resp, err := e.review().Accept(ctx, req)
-	if err != nil {
-		return nil, clientError(err)
-	}
-	v.Model, _ = e.catalog.Model(v.Key)
-	resp.Model = e.modelInfo(ctx, v, true)
-	return resp, nil
-}
-
-// changeCatalog applies a command to the catalog, and passes the change on to the shard.
-func (e *engine) changeCatalog(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
-	var res *fsm.CatalogResult
-	err := e.alone(ctx, func() error {
-		value, err := e.applyOne(toCatalog, cmd)
-		if err != nil {
-			return err
-		}
-		res = value.(*fsm.CatalogResult)
-		return e.sync()
-	})
-	if err != nil {
-		return nil, err // the loop may still be running the function, which sets res
-	}
-	return res, nil
+	return clientResult(e.service.AcceptDeviations(ctx, req))
 }
 
 // compareAccepted compares the model with its specification twice: without the transitions
@@ -65,33 +34,12 @@ func (e *engine) compareAccepted(ctx context.Context, v fsm.SpecView, list []*ty
 	return found.before, found.after, nil
 }
 
-// seenToDeviate returns an error if list has a transition that no deviating step has
-// taken. It also asks the shard, which may have deviations that the catalog does not have
-// yet.
-func (e *engine) seenToDeviate(_ context.Context, key fsm.SpecKey, list []*typesv1.Transition) error {
-	open := api.Unseen(e.catalog, key, list)
-	if len(open) == 0 {
-		return nil
-	}
-	var known []*spexv1.DeviationInfo
-	for _, d := range e.shard.Deviations(key.Namespace, key.Name) {
-		known = append(known, api.Deviation(d))
-	}
-	return api.NotSeen(key, open, known)
-}
-
 // RejectDeviations notes that the reviewer found deviations to be wrong.
 func (e *engine) RejectDeviations(ctx context.Context, req *spexv1.RejectDeviationsRequest) (*spexv1.RejectDeviationsResponse, error) {
 	if err := api.CheckReject(req); err != nil {
 		return nil, clientError(err)
 	}
-	v, resp, err := e.review().Reject(ctx, req)
-	if err != nil {
-		return nil, clientError(err)
-	}
-	v.Model, _ = e.catalog.Model(v.Key)
-	resp.Model = e.modelInfo(ctx, v, true)
-	return resp, nil
+	return clientResult(e.service.RejectDeviations(ctx, req))
 }
 
 // ListModelHistory returns the events of a model, the newest first.
@@ -112,7 +60,10 @@ func (e *engine) withdrawExpired() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		_, err := e.changeCatalog(ctx, cmd)
+		err := e.alone(ctx, func() error {
+			_, err := e.propose(ctx, cmd)
+			return err
+		})
 		cancel()
 		switch {
 		case err == nil:
