@@ -233,20 +233,10 @@ func (e *engine) setMode(change *statev1.ChangeModelMode) (*fsm.CatalogResult, e
 
 // LearnModel lets the newest version of a specification learn again.
 func (e *engine) LearnModel(ctx context.Context, req *spexv1.LearnModelRequest) (*spexv1.LearnModelResponse, error) {
-	v, err := e.spec(&req.Namespace, "spec", req.Spec, 0)
-	if err != nil {
+	if err := api.CheckNamed(&req.Namespace, "spec", req.Spec); err != nil {
 		return nil, clientError(err)
 	}
-	var res *fsm.CatalogResult
-	err = e.alone(ctx, func() (err error) {
-		res, err = e.setMode(&statev1.ChangeModelMode{Spec: v.Key.Proto(), Mode: typesv1.ModelMode_MODEL_MODE_LEARNING})
-		return err
-	})
-	if err != nil {
-		return nil, clientError(err) // the loop may still be running the function, which sets res
-	}
-	v.Model, _ = e.catalog.Model(v.Key)
-	return &spexv1.LearnModelResponse{Model: e.modelInfo(ctx, v, true), CatalogIndex: res.Index}, nil
+	return clientResult(e.service.LearnModel(ctx, req))
 }
 
 // ListDeviations lists the distinct deviating transitions, the most frequent first.
