@@ -134,34 +134,7 @@ func (e *engine) TakeModel(ctx context.Context, req *spexv1.ImportModelRequest) 
 	if err := api.CheckImport(req); err != nil {
 		return nil, clientError(err)
 	}
-	v, err := e.spec(&req.Namespace, "spec", req.Spec, 0)
-	if err != nil {
-		return nil, clientError(err)
-	}
-	resp := &spexv1.ImportModelResponse{}
-	err = e.alone(ctx, func() error {
-		v.Model, _ = e.catalog.Model(v.Key)
-		content, forbidden, err := api.Import(e.catalog, v, req)
-		if err != nil {
-			return err
-		}
-		err = e.payload(toCatalog, content, func(p *statev1.Payload) *statev1.Command {
-			return &statev1.Command{Kind: &statev1.Command_ImportModel{ImportModel: &statev1.ImportModel{Namespace: req.Namespace, Spec: req.Spec, Payload: p}}}
-		}, func(v any) {
-			res := v.(*fsm.CatalogResult)
-			resp.Added, resp.Removed, resp.CatalogIndex, resp.Forbidden = uint32(res.Added), uint32(res.Removed), res.Index, forbidden
-		})
-		if err != nil {
-			return err
-		}
-		return e.sync()
-	})
-	if err != nil {
-		return nil, clientError(err)
-	}
-	v.Model, _ = e.catalog.Model(v.Key)
-	resp.Model = e.modelInfo(ctx, v, true)
-	return resp, nil
+	return clientResult(e.service.TakeModel(ctx, req))
 }
 
 // SealModel ends the learning of the newest version of a specification. The loop records
