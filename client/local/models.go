@@ -41,24 +41,12 @@ func (e *engine) ApplySpecification(ctx context.Context, namespace string, s *ty
 	return resp, nil
 }
 
-// spec finds a version of a specification; 0 means the newest.
-func (e *engine) spec(namespace *string, field, name string, version uint64) (fsm.SpecView, error) {
-	if err := api.CheckNamed(namespace, field, name); err != nil {
-		return fsm.SpecView{}, err
-	}
-	if err := e.checkOpen(); err != nil {
-		return fsm.SpecView{}, err
-	}
-	v, ok := e.catalog.Spec(*namespace, name, version)
-	if !ok {
-		return v, fsm.NoSpec(*namespace, name, version)
-	}
-	return v, nil
-}
-
 // GetSpecification returns a version of a specification.
-func (e *engine) GetSpecification(_ context.Context, namespace, name string, version uint64) (*typesv1.Specification, uint64, error) {
-	v, err := e.spec(&namespace, "name", name, version)
+func (e *engine) GetSpecification(ctx context.Context, namespace, name string, version uint64) (*typesv1.Specification, uint64, error) {
+	if err := cmp.Or(api.CheckNamed(&namespace, "name", name), e.checkOpen()); err != nil {
+		return nil, 0, clientError(err)
+	}
+	v, err := e.findSpec(ctx, namespace, name, version)
 	return compile.Source(v.Definition), v.Key.Version, clientError(err)
 }
 
@@ -68,16 +56,6 @@ func (e *engine) ListModels(ctx context.Context, req *spexv1.ListModelsRequest) 
 		return nil, clientError(err)
 	}
 	return clientResult(e.service.ListModels(ctx, req))
-}
-
-// modelInfo describes a model for an answer. With check it adds whether the model is
-// equivalent to its specification, if that is known within the budget of the judge.
-func (e *engine) modelInfo(ctx context.Context, v fsm.SpecView, check bool) *spexv1.ModelInfo {
-	info := api.ModelInfo(v.Model, 1)
-	if check {
-		info.Equivalent = e.equivalent(ctx, v)
-	}
-	return info
 }
 
 // computeWithin runs f, which compares a model with its specification, on its own goroutine. It returns nil if f has
@@ -143,65 +121,7 @@ func (e *engine) SealModel(ctx context.Context, req *spexv1.SealModelRequest) (*
 	if err := api.CheckSeal(req); err != nil {
 		return nil, clientError(err)
 	}
-	v, err := e.spec(&req.Namespace, "spec", req.Spec, 0)
-	if err != nil {
-		return nil, clientError(err)
-	}
-	if api.Narrows(v) {
-		return e.narrow(ctx, v)
-	}
-	resp := &spexv1.SealModelResponse{}
-	err = e.alone(ctx, func() error {
-		res, err := e.setMode(&statev1.ChangeModelMode{Spec: v.Key.Proto(), Mode: typesv1.ModelMode_MODEL_MODE_SEALING, TimeoutNanos: int64(time.Hour), Held: true})
-		if err != nil {
-			return err
-		}
-		resp.CatalogIndex = res.Index
-		if m, _ := e.catalog.Model(v.Key); m.Mode != typesv1.ModelMode_MODEL_MODE_SEALING {
-			return nil // the model was sealed already
-		}
-		content, _, _ := e.catalog.ModelTransitions(v.Key)
-		found, err := api.FindForbidden(v.Definition, content, api.Settled(e.catalog, v.Key), req.Forbidden)
-		if err != nil {
-			_, failed := e.setMode(&statev1.ChangeModelMode{Spec: v.Key.Proto(), Mode: typesv1.ModelMode_MODEL_MODE_LEARNING})
-			return cmp.Or(failed, err)
-		}
-		resp.Forbidden = found.Listed()
-		err = e.payload(toCatalog, found.EndSeal(), func(p *statev1.Payload) *statev1.Command {
-			return &statev1.Command{Kind: &statev1.Command_FinishSeal{FinishSeal: &statev1.FinishSeal{Spec: v.Key.Proto(), IfModeRevision: res.Version, Payload: p}}}
-		}, nil)
-		if err != nil {
-			return err
-		}
-		return e.sync()
-	})
-	if err != nil {
-		return nil, clientError(err)
-	}
-	v.Model, _ = e.catalog.Model(v.Key)
-	resp.Model, resp.Warnings = e.modelInfo(ctx, v, true), api.Warnings(e.catalog, v)
-	return resp, nil
-}
-
-// narrow seals a model that began as its specification. From then on the model has only
-// the transitions that have happened, and those that a reviewer has accepted.
-func (e *engine) narrow(ctx context.Context, v fsm.SpecView) (*spexv1.SealModelResponse, error) {
-	narrow := api.Narrow(e.catalog, v.Key, e.counts(v.Key, false))
-	if narrow == nil {
-		return &spexv1.SealModelResponse{Model: e.modelInfo(ctx, v, true), CatalogIndex: e.catalog.Applied()}, nil
-	}
-	resp, err := e.TakeModel(ctx, narrow)
-	return &spexv1.SealModelResponse{Model: resp.GetModel(), CatalogIndex: resp.GetCatalogIndex()}, err
-}
-
-// setMode changes the mode of a model in the catalog, and then in the shard. Only the loop
-// calls it.
-func (e *engine) setMode(change *statev1.ChangeModelMode) (*fsm.CatalogResult, error) {
-	value, err := e.applyOne(toCatalog, &statev1.Command{Kind: &statev1.Command_ChangeModelMode{ChangeModelMode: change}})
-	if err != nil {
-		return nil, err
-	}
-	return value.(*fsm.CatalogResult), e.sync()
+	return clientResult(e.service.SealModel(ctx, req))
 }
 
 // LearnModel lets the newest version of a specification learn again.

@@ -2,6 +2,7 @@ package local
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // TestComparisonFails: the error of a review names the reason why the model was not compared.
@@ -75,4 +77,41 @@ func TestAnswerForALearnedStep(t *testing.T) {
 			t.Errorf("to accept an allowed step answers %v", resp)
 		}
 	})
+}
+
+// fullAfter is a disk that refuses the entry after the next room entries, and none if room is negative.
+type fullAfter struct {
+	memory
+	room atomic.Int64
+}
+
+func (f *fullAfter) append(uint64, target, []byte, bool) error {
+	if f.room.Add(-1) == -1 {
+		return errors.New("no space left on device")
+	}
+	return nil
+}
+
+// TestRefusedSealOnAFullDisk: whichever entry of a refused seal cannot be written, the caller is told of the disk, and
+// not of the forbidden step. That includes the entries that return the model to learning.
+func TestRefusedSealOnAFullDisk(t *testing.T) {
+	for room, full := int64(0), true; full; room++ {
+		st := &fullAfter{}
+		st.room.Store(-1)
+		_, m := inEngine(t, st)
+		ctx := testContext(t)
+		must(m.ApplySpecification(ctx, point("order")))(t)
+		must(m.Init(ctx, "order", "o1"))(t)
+		must(m.Transition(ctx, "o1", "evil", "s"))(t)
+		st.room.Store(room)
+		_, err := m.Seal(ctx, &spexv1.SealModelRequest{Spec: "order", Forbidden: &spexv1.Forbidden{Action: spexv1.Forbidden_ACTION_REFUSE}})
+		want := typesv1.Reason_REASON_MODEL_NOT_EQUIVALENT
+		if full = st.room.Load() < 0; full {
+			want = typesv1.Reason_REASON_UNAVAILABLE
+		}
+		if failed := (*client.Error)(nil); !errors.As(err, &failed) || failed.Reason != want {
+			t.Errorf("with room for %d entries: %v, want %v", room, err, want)
+		}
+		closed(t, m)
+	}
 }

@@ -45,6 +45,9 @@ func (e *engine) findSpec(_ context.Context, namespace, name string, version uin
 
 // propose applies a command to the catalog, and passes the change on to the shard. Only the loop calls it.
 func (e *engine) propose(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+	if change := cmd.GetChangeModelMode(); change != nil {
+		change.IfModeRevision = 0 // nothing else changes a mode meanwhile, so the log needs no condition
+	}
 	res, err := e.applyToCatalog(ctx, cmd)
 	if err != nil {
 		return nil, err
