@@ -10,7 +10,6 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/rules/compile"
-	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -27,18 +26,7 @@ func (e *engine) ApplySpecification(ctx context.Context, namespace string, s *ty
 	if err != nil {
 		return nil, clientError(api.Refusal(err))
 	}
-	var resp *spexv1.ApplySpecificationResponse
-	err = e.alone(ctx, func() error {
-		before, _ := e.catalog.Spec(namespace, def.Name, 0)
-		intro := api.Introduction(e.catalog, before, namespace, def)
-		return e.payload(toCatalog, intro, func(p *statev1.Payload) *statev1.Command {
-			return &statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: namespace, Name: def.Name, Payload: p}}}
-		}, func(v any) { resp = api.Applied(e.catalog, before, namespace, def, intro, v.(*fsm.CatalogResult)) })
-	})
-	if err != nil {
-		return nil, clientError(err)
-	}
-	return resp, nil
+	return clientResult(e.service.ApplySpecification(ctx, namespace, def))
 }
 
 // GetSpecification returns a version of a specification.

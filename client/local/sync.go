@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/models"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -57,25 +55,6 @@ func (e *engine) sync() error {
 			return nil
 		}
 	}
-}
-
-// payload applies a command whose payload may be too large for one entry of the log. If
-// take is not nil, payload calls take with the value of the result.
-func (e *engine) payload(to target, content proto.Message, command func(*statev1.Payload) *statev1.Command, take func(any)) error {
-	payload, chunks, err := fsm.NewPayload(content)
-	if err != nil {
-		return err
-	}
-	for _, c := range chunks {
-		if _, err := e.applyOne(to, &statev1.Command{Kind: &statev1.Command_StageChunk{StageChunk: c}}); err != nil {
-			return err
-		}
-	}
-	value, err := e.applyOne(to, command(payload))
-	if err == nil && take != nil {
-		take(value)
-	}
-	return err
 }
 
 // install installs a version of a specification with its model on the shard.
