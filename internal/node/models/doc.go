@@ -1,3 +1,31 @@
 // Package models carries a model through its life, from the specification that is applied to the version that is
 // retired, for a node of a cluster and for the manager in process.
+//
+// Service answers the requests: apply, import, seal, learn, review and read. Follower keeps a shard in step with the
+// catalog, and Joint judges deviations together. Each lists what it needs in its fields, and leaves it to its owner when
+// to call it. Judge computes the verdicts and comparisons of a node; the manager in process schedules its own.
+//
+// # Versions of a model
+//
+//   - The node that takes the request compares the model with its specification, since that may take seconds. Its command
+//     names the version that it compared, and is refused when the model has changed; then the node compares again.
+//   - Shards get added transitions as a difference, and the whole model after a removal, which is rare. Differences that
+//     remove would have to be kept for as long as any shard may be behind.
+//   - Sealing loses no learned step: each shard logs that it learns no more and hands over what it has, and only then the
+//     catalog publishes the model.
+//   - Before a seal ends, a node looks for steps that the specification forbids. That search has limits that may change
+//     between releases, so it runs outside of the state machines, and its result is logged.
+//
+// # Deviations together
+//
+// The catalog's leader judges the deviations of all shards together, after the responses, in the order in which they
+// reached the catalog. That order makes the result independent of who leads, and decides which of several deviations is
+// called joint. Rejected deviations count too. A finding is dropped when the model or the set of deviations has changed
+// meanwhile. Only sealed models are judged so: a learning one would begin anew with every step.
+//
+// # Retiring a version
+//
+// A version of a specification is retired in two steps. The catalog marks it permanently; each shard drops it when
+// nothing there refers to it, and reports that. A shard that never had the version notes that too, so that a node with an
+// old catalog cannot bring it back. Tombstones count as uses, because the response to a retry needs the specification.
 package models
