@@ -71,7 +71,7 @@ func TestDeletingEmptiesAFullDisk(t *testing.T) {
 	nd := s.nodes[0]
 	smallDisk(t, nd)
 	t.Cleanup(func() {
-		if nd.running() {
+		if nd.Running() {
 			s.kill(nd)
 		}
 		_ = syscall.Unmount(nd.dir, 0)
