@@ -53,7 +53,7 @@ func TestEraseSucceedsOnlyWhenAllNodesAreDone(t *testing.T) {
 		{"--where true", "found 3 instances; nothing is erased", cli.ExitOK},
 		{"--where true --yes", `erased 2 instances in the namespace "default"`, cli.ExitOK},
 		{"--where true --yes --namespace leaderless", "1 shard could not be searched", cli.ExitFailed},
-		{"--where true --yes --namespace older", "leaves the values of deleted and pruned instances", cli.ExitFailed},
+		{"--where true --yes --namespace older", "the values of deleted and pruned instances stay in reports", cli.ExitFailed},
 		{"o-1 --namespace down", "it is down", cli.ExitNo},
 		{"o-1 --namespace busy --within 1ms", "it is busy", cli.ExitNo},
 		{"--status --namespace busy", "it is busy", cli.ExitNo},
