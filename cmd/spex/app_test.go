@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/feature"
 )
 
 // If no server listens, the message is one line with the address and what to do.
@@ -28,7 +29,7 @@ func TestUnreachableServer(t *testing.T) {
 }
 
 func TestInterrupted(t *testing.T) {
-	sh := newShell(startFake(t))
+	sh := newShell(startServer(t))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	a := &cli.App{Stdin: strings.NewReader(""), Stdout: &sh.stdout, Stderr: &sh.stderr, Env: func(k string) string { return sh.env[k] }}
@@ -41,7 +42,7 @@ func TestInterrupted(t *testing.T) {
 }
 
 func TestHelpAndVersion(t *testing.T) {
-	sh := newShell(startFake(t))
+	sh := newShell(startServer(t))
 	for _, args := range [][]string{{}, {"--help"}, {"spec", "--help"}, {"help", "replay"}, {"completion", "bash"}} {
 		if out := sh.mustRun(t, cli.ExitOK, args...); len(out) < 200 || sh.stderr.Len() > 0 {
 			t.Errorf("%v: %d bytes on stdout, stderr %q", args, len(out), sh.stderr.String())
@@ -51,7 +52,7 @@ func TestHelpAndVersion(t *testing.T) {
 	if err := json.Unmarshal([]byte(sh.mustRun(t, cli.ExitOK, "version", "--server", "-o", "json")), &v); err != nil {
 		t.Fatal(err)
 	}
-	if v.Version == "" || v.GoVersion == "" || v.Server == nil || v.Server.Version != "v9.8.7" || v.Server.FeatureLevel != 3 {
+	if v.Version == "" || v.GoVersion == "" || v.Server == nil || v.Server.Version != "v9.8.7" || v.Server.FeatureLevel != feature.Newest {
 		t.Errorf("version %+v", v)
 	}
 	if out := sh.mustRun(t, cli.ExitOK, "version"); !strings.HasPrefix(out, "spex ") {

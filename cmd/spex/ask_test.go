@@ -4,7 +4,11 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/spexio/spex/cmd/spex/cli"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // TestDeletingASpecificationAsksPeople: the command asks for confirmation at a terminal, and does not
@@ -27,9 +31,11 @@ func TestDeletingASpecificationAsksPeople(t *testing.T) {
 		{name: "--yes", tty: true, args: []string{"--yes"}, status: cli.ExitOK},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			sh := newShell(startFake(t))
+			s := startServer(t)
+			sh := newShell(s)
 			sh.mustRun(t, cli.ExitOK, "spec", "apply", "order.yaml")
 			sh.mustRun(t, cli.ExitOK, "instance", "init", "order", "o1")
+			settle(t, s)
 			sh.person, sh.stdin = tc.tty, tc.answer
 			sh.mustRun(t, tc.status, append([]string{"spec", "delete", "order"}, tc.args...)...)
 			said := sh.stderr.String()
@@ -52,12 +58,13 @@ func TestDeletingASpecificationAsksPeople(t *testing.T) {
 // A deletion that the servers refuse deletes nothing, and the command does not list anything either.
 func TestARefusedDeletionListsNothing(t *testing.T) {
 	t.Chdir("testdata/files")
-	f := startFake(t)
-	sh := newShell(f)
+	sh := newShell(withFault(t, startServer(t), func(req any, serve func() (any, error)) (any, error) {
+		if _, ok := req.(*spexv1.DeleteSpecificationRequest); ok {
+			return nil, refusal(codes.PermissionDenied, typesv1.Reason_REASON_PERMISSION_DENIED, "the caller lacks the role owner")
+		}
+		return serve()
+	}))
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", "order.yaml")
-	f.mu.Lock()
-	f.keepsSpecs = true
-	f.mu.Unlock()
 	sh.mustRun(t, cli.ExitFailed, "spec", "delete", "order")
 	if said := sh.stderr.String(); strings.Contains(said, "goes with") || !strings.Contains(said, "role owner") {
 		t.Errorf("stderr is %q", said)

@@ -11,8 +11,14 @@ import (
 )
 
 func TestBench(t *testing.T) {
-	fake := startFake(t)
-	sh := newShell(fake)
+	sh := newShell(startServer(t))
+	count := func(what string) int {
+		var list []any
+		if err := json.Unmarshal([]byte(sh.mustRun(t, cli.ExitOK, what, "list", "-o", "json")), &list); err != nil {
+			t.Fatal(err)
+		}
+		return len(list)
+	}
 	for _, tc := range []struct {
 		flags []string
 		mode  string
@@ -36,25 +42,26 @@ func TestBench(t *testing.T) {
 		if b.Mode != tc.mode || b.Batch != tc.batch {
 			t.Errorf("%v: mode %s with batches of %d, want %s and %d", tc.flags, b.Mode, b.Batch, tc.mode, tc.batch)
 		}
-		if len(fake.instances)+len(fake.specs) != 0 {
-			t.Errorf("%v: %d instances and %d specifications are left", tc.flags, len(fake.instances), len(fake.specs))
+		if instances, specs := count("instance"), count("spec"); instances+specs != 0 {
+			t.Errorf("%v: %d instances and %d specifications are left", tc.flags, instances, specs)
 		}
 	}
 	sh.mustRun(t, cli.ExitOK, "bench", "--concurrency", "2", "--instances", "3", "--duration", "5s", "--keep")
 	sh.mustRun(t, cli.ExitOK, "bench", "--workload", "orders", "--concurrency", "1", "--duration", "20s")
-	sh.mustRun(t, cli.ExitOK, "bench", "--concurrency", "1", "--instances", "1", "--duration", "5s")
-	if len(fake.instances) != 3 || len(fake.specs) != 1 {
-		t.Errorf("%d instances and %d specifications are kept, want 3 and 1", len(fake.instances), len(fake.specs))
+	table := sh.mustRun(t, cli.ExitOK, "bench", "--concurrency", "1", "--instances", "1", "--duration", "5s")
+	if instances, specs := count("instance"), count("spec"); instances != 3 || specs != 1 {
+		t.Errorf("%d instances and %d specifications are kept, want 3 and 1", instances, specs)
 	}
-	if !strings.Contains(sh.stdout.String(), "per second") {
-		t.Errorf("table:\n%s", sh.stdout.String())
+	if !strings.Contains(table, "per second") {
+		t.Errorf("table:\n%s", table)
 	}
 }
 
 // Over each protocol, a server stores exactly the steps that bench counts, and finds them correct.
 func TestBenchOverEveryProtocol(t *testing.T) {
-	sh, nodes := devShell(t, &devOptions{nodes: 1, shards: 1, dataDir: t.TempDir(), httpHost: "127.0.0.1"})
-	for _, protocol := range []string{"client", "grpc", "http --http-addr " + nodes[0].HTTPAddr()} {
+	s := startServer(t)
+	sh := newShell(s)
+	for _, protocol := range []string{"client", "grpc", "http --http-addr " + s.HTTPAddr()} {
 		for _, load := range []string{"--batch 1", "--batch 3", "--workload orders", "--workload rules", "--workload rules --batch 3"} {
 			flags := "--protocol " + protocol + " " + load
 			sh.env["SPEX_NAMESPACE"] = flags
@@ -63,7 +70,7 @@ func TestBenchOverEveryProtocol(t *testing.T) {
 			if err := json.Unmarshal([]byte(out), &b); err != nil {
 				t.Fatal(err)
 			}
-			list, err := nodes[0].Node().ListInstances(t.Context(), &spexv1.ListInstancesRequest{Namespace: flags, PageSize: 100})
+			list, err := s.Node().ListInstances(t.Context(), &spexv1.ListInstancesRequest{Namespace: flags, PageSize: 100})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -86,7 +93,7 @@ func TestBenchOverEveryProtocol(t *testing.T) {
 }
 
 func TestBenchRefusesFlagsThatDoNotFit(t *testing.T) {
-	sh := newShell(startFake(t))
+	sh := newShell(startServer(t))
 	for _, flags := range [][]string{
 		{"--mode", "fast"},
 		{"--mode", "stream", "--batch", "2"},
@@ -107,7 +114,7 @@ func TestBenchRefusesFlagsThatDoNotFit(t *testing.T) {
 
 // bench does not touch a specification of the user that has the same name.
 func TestBenchRefusesAForeignSpecification(t *testing.T) {
-	sh := newShell(startFake(t))
+	sh := newShell(startServer(t))
 	sh.stdin = "name: spex-bench\ntransitions: [[a, b, c]]\n"
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", "-")
 	sh.mustRun(t, cli.ExitFailed, "bench", "--duration", "1s")

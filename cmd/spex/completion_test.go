@@ -18,7 +18,7 @@ import (
 // files.
 func TestCompletion(t *testing.T) {
 	t.Chdir("testdata/files")
-	sh := newShell(startFake(t))
+	sh := newShell(startServer(t))
 	for _, line := range []string{"spec apply order.yaml", "instance init order o1", "instance init order other", "model seal order"} {
 		sh.mustRun(t, cli.ExitOK, fields(line)...)
 	}
@@ -38,8 +38,8 @@ func TestCompletion(t *testing.T) {
 		{"instance get ", "o1 other", noFiles},
 		{"instance transition ", "o1 other", noFiles},
 		{"instance transition o1 ", "", noFiles},
-		{"cluster drain ", "n1 n2 n3", noFiles},
-		{"cluster transfer 1 ", "n1 n2 n3", noFiles},
+		{"cluster drain ", "n1", noFiles},
+		{"cluster transfer 1 ", "n1", noFiles},
 		{"model accept order ", "created --[explode]-> nowhere", noFiles},
 		{"deviations --spec ", "order", noFiles},
 		{"deviations ", "", noFiles},

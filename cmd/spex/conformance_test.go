@@ -51,7 +51,7 @@ func (s session) apply(name, settings string, texts ...string) {
 
 func TestCommandsShowConformance(t *testing.T) {
 	t.Chdir(t.TempDir())
-	sh, _ := devShell(t, &devOptions{nodes: 1, shards: 1, dataDir: "data", httpHost: "127.0.0.1"})
+	sh := newShell(startServer(t))
 	for name, test := range map[string]func(session){
 		"wrong state": wrongStateSession, "lost step": lostStepSession, "acceptances": acceptanceSession, "learning": learningSession, "times of a log": logTimesSession,
 	} {

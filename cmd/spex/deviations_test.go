@@ -13,27 +13,38 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
+// listing returns a fault that answers with these deviations, up to the limit of the request.
+func listing(deviations []*spexv1.DeviationInfo, overflow *spexv1.DeviationOverflow) fault {
+	return func(req any, serve func() (any, error)) (any, error) {
+		r, ok := req.(*spexv1.ListDeviationsRequest)
+		if !ok {
+			return serve()
+		}
+		n := min(len(deviations), int(r.GetLimit()))
+		resp := &spexv1.ListDeviationsResponse{Deviations: deviations[:n], Truncated: n < len(deviations)}
+		if overflow != nil {
+			resp.Overflow, resp.Truncated, resp.OnlyOverflow = []*spexv1.DeviationOverflow{overflow}, true, true
+		}
+		return resp, nil
+	}
+}
+
 // TestFailOnDeviationBeyondTheAnswer: the command fails when the server left deviations out of its
 // answer, even if a review has rejected all those that it returned.
 func TestFailOnDeviationBeyondTheAnswer(t *testing.T) {
-	fake := startFake(t)
-	sh := newShell(fake)
-	sh.run(t, "spec", "apply", "../../docs/examples/order.yaml")
-	fake.mu.Lock()
-	s := fake.sortedLocked()[0]
+	s := startServer(t)
+	var deviations []*spexv1.DeviationInfo
 	rejected := &spexv1.DeviationInfo{Spec: "order", SpecVersion: 1, Count: 1, Rejection: &spexv1.Rejection{Owner: "shop", Reason: "a bug"}}
 	for i := range maxDeviations {
 		d := proto.CloneOf(rejected)
 		d.LastInstance = fmt.Sprint(i)
-		s.deviations = append(s.deviations, d)
+		deviations = append(deviations, d)
 	}
-	fake.mu.Unlock()
+	sh := newShell(withFault(t, s, listing(deviations, nil)))
 	if code := sh.run(t, "deviations", "--limit", "1", "--fail-on-deviation"); code != 0 {
 		t.Errorf("%d rejected deviations: exit %d: %s", maxDeviations, code, sh.stderr.String())
 	}
-	fake.mu.Lock()
-	s.deviations = append(s.deviations, rejected)
-	fake.mu.Unlock()
+	sh = newShell(withFault(t, s, listing(append(deviations, rejected), nil)))
 	if code := sh.run(t, "deviations", "--limit", "1", "--fail-on-deviation"); code != cli.ExitNo || !strings.Contains(sh.stderr.String(), "--spec") {
 		t.Errorf("one more than the server returns: exit %d: %s", code, sh.stderr.String())
 	}
@@ -79,9 +90,7 @@ func TestWhatFailsABuild(t *testing.T) {
 	// The clock of the shell begins in 1970.
 	hoursAgo := func(n int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: -3600 * n} }
 	review := &spexv1.Rejection{Time: hoursAgo(5)}
-	fake := startFake(t)
-	sh := newShell(fake)
-	sh.run(t, "spec", "apply", "../../docs/examples/order.yaml")
+	s := startServer(t)
 	for name, tc := range map[string]struct {
 		deviation *spexv1.DeviationInfo
 		overflow  *spexv1.DeviationOverflow
@@ -102,13 +111,11 @@ func TestWhatFailsABuild(t *testing.T) {
 		"unclear overflow":     {overflow: &spexv1.DeviationOverflow{Steps: 3, UnclearSteps: 1}, code: 1, says: "1 unclear"},
 		"old overflow":         {overflow: &spexv1.DeviationOverflow{Steps: 3, ForbiddenSteps: 2, LastStoredTime: hoursAgo(4)}, flags: "--since 2h"},
 	} {
-		fake.mu.Lock()
-		s := fake.sortedLocked()[0]
-		s.deviations, s.overflow = []*spexv1.DeviationInfo{{Conformance: "new", Count: 9}}, tc.overflow
+		deviations := []*spexv1.DeviationInfo{{Conformance: "new", Count: 9}}
 		if tc.deviation != nil {
-			s.deviations = append(s.deviations, tc.deviation)
+			deviations = append(deviations, tc.deviation)
 		}
-		fake.mu.Unlock()
+		sh := newShell(withFault(t, s, listing(deviations, tc.overflow)))
 		code := sh.run(t, fields("deviations --fail-on-deviation "+tc.flags)...)
 		if said := sh.stdout.String() + sh.stderr.String(); code != tc.code || !strings.Contains(said, tc.says) {
 			t.Errorf("%s: exit %d:\n%s", name, code, said)

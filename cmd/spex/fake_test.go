@@ -2,322 +2,149 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io"
-	"net"
-	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
+	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/model"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
-// fakeCluster serves the API from memory: one namespace, one shard, no
-// replication. Steps are judged by the real checker.
+// fakeCluster shows what a single server cannot: the status and the placement of several nodes, some of them broken or
+// old. It has no specifications and no instances.
 type fakeCluster struct {
-	spexv1.UnimplementedInstanceServiceServer
-	spexv1.UnimplementedSpecificationServiceServer
-	spexv1.UnimplementedModelServiceServer
 	spexv1.UnimplementedClusterServiceServer
-
-	addr string
+	address
 
 	// mu guards everything below.
-	mu        sync.Mutex
-	clock     time.Time
-	index     uint64
-	specs     map[string]*fakeSpec
-	instances map[string]*fakeInstance
-	// order lists instance ids by the time of their init.
-	order []string
-	// requests holds the first answer to each request id.
-	requests map[string]*spexv1.StepResponse
+	mu sync.Mutex
 	// upgraded is set when somebody has finished an upgrade.
 	upgraded bool
-	// level replaces fakeLevel in GetVersion if it is higher.
-	level uint32
-	// batches counts TransitionBatch calls, served or not.
-	batches int
-	// refuseBatch, when set, may fail the n-th TransitionBatch (from 1) as a whole.
-	refuseBatch func(n int) error
-	// pending is how often the answer for a novel step is PENDING before it has the verdict.
-	pending int
-	asked   map[string]int
 	// statusAnswer replaces the answer of GetStatus.
 	statusAnswer *spexv1.GetStatusResponse
-	// settings is nil for the defaults.
-	settings *spexv1.ClusterSettings
 	// placing is nil until a test uses the placement.
 	placing *fakePlacement
-	// listFailures are reported by listings.
-	listFailures []*spexv1.ShardFailure
-	// tells makes the fake report whether the specification allows a step that the model had not seen.
-	// Older servers do not report that.
-	tells bool
-	// keepsSpecs makes the fake refuse to delete specifications.
-	keepsSpecs bool
-}
-
-type fakeSpec struct {
-	spec       *spec.Specification
-	version    uint64
-	appliedAt  time.Time
-	mode       typesv1.ModelMode
-	model      []spec.Transition
-	revision   uint64
-	deviations []*spexv1.DeviationInfo
-	overflow   *spexv1.DeviationOverflow
-	// earlier are the deviations from older versions.
-	earlier []*spexv1.DeviationInfo
-	events  []*spexv1.ModelEvent
-}
-
-type fakeInstance struct {
-	info  *spexv1.Instance
-	steps []*spexv1.Step
 }
 
 // startFake serves a new fake on its own port until the test ends.
 func startFake(t *testing.T) *fakeCluster {
 	t.Helper()
-	f := &fakeCluster{
-		clock:     time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC),
-		specs:     map[string]*fakeSpec{},
-		instances: map[string]*fakeInstance{},
-		requests:  map[string]*spexv1.StepResponse{},
-		asked:     map[string]int{},
-	}
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.addr = lis.Addr().String()
-	srv := grpc.NewServer()
-	spexv1.RegisterInstanceServiceServer(srv, f)
-	spexv1.RegisterSpecificationServiceServer(srv, f)
-	spexv1.RegisterModelServiceServer(srv, f)
+	f, srv := &fakeCluster{}, grpc.NewServer()
 	spexv1.RegisterClusterServiceServer(srv, f)
-	served := make(chan error, 1)
-	go func() { served <- srv.Serve(lis) }()
-	t.Cleanup(func() {
-		srv.Stop()
-		if err := <-served; err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-			t.Error(err)
-		}
-	})
+	f.address = listen(t, srv)
 	return f
 }
 
-// refusal makes a gRPC error with a reason, as the server does.
-func refusal(code codes.Code, reason typesv1.Reason, format string, args ...any) error {
-	msg := fmt.Sprintf(format, args...)
-	st, err := status.New(code, msg).WithDetails(&typesv1.ErrorDetail{Reason: reason, Message: msg, NotApplied: true})
-	if err != nil {
-		return err
-	}
-	return st.Err()
-}
-
-// tickLocked advances the clock and the log by one entry.
-func (f *fakeCluster) tickLocked() *timestamppb.Timestamp {
-	f.clock = f.clock.Add(1500 * time.Millisecond)
-	f.index++
-	return timestamppb.New(f.clock)
-}
-
-func (f *fakeCluster) InitInstance(_ context.Context, req *spexv1.InitInstanceRequest) (*spexv1.StepResponse, error) {
+func (f *fakeCluster) GetStatus(_ context.Context, req *spexv1.GetStatusRequest) (*spexv1.GetStatusResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if first := f.requests[req.GetRequestId()]; first != nil {
-		return duplicate(first), nil
+	out := proto.CloneOf(f.statusAnswer)
+	if out == nil {
+		out = healthyStatus()
 	}
-	s := f.specs[req.GetSpec()]
-	if s == nil {
-		return nil, refusal(codes.NotFound, typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q", req.GetSpec())
+	if f.upgraded {
+		out.FeatureLevel = fakeLevel
 	}
-	if f.instances[req.GetId()] != nil {
-		return nil, refusal(codes.AlreadyExists, typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE, "the identifier %q is in use", req.GetId())
-	}
-	state := req.GetInitialState()
-	if state == "" {
-		state = s.spec.InitialState
-	}
-	now := f.tickLocked()
-	in := &fakeInstance{info: &spexv1.Instance{
-		Namespace: req.GetNamespace(), Id: req.GetId(), Incarnation: f.index, Spec: req.GetSpec(), SpecVersion: s.version,
-		Meta: req.GetMeta(), CreatedAt: now, Shard: 1,
-	}}
-	f.instances[req.GetId()] = in
-	f.order = append(f.order, req.GetId())
-	resp := f.recordLocked(in, s, spec.Transition{Action: spec.Initialisation, To: state}, req.GetEventTime(), now)
-	f.requests[req.GetRequestId()] = resp
-	return resp, nil
-}
-
-func (f *fakeCluster) Transition(_ context.Context, req *spexv1.TransitionRequest) (*spexv1.StepResponse, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.transitionLocked(req)
-}
-
-func (f *fakeCluster) transitionLocked(req *spexv1.TransitionRequest) (*spexv1.StepResponse, error) {
-	if first := f.requests[req.GetRequestId()]; first != nil {
-		if first.GetAction() != req.GetAction() || first.GetState() != req.GetToState() {
-			return nil, refusal(codes.FailedPrecondition, typesv1.Reason_REASON_REQUEST_ID_REUSED,
-				"the request id %q was used before for another request", req.GetRequestId())
-		}
-		return f.againLocked(first, req.GetRequestId()), nil
-	}
-	in := f.instances[req.GetId()]
-	if in == nil {
-		return nil, refusal(codes.NotFound, typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q", req.GetId())
-	}
-	if want := req.GetExpectedSeq(); want != 0 && want != in.info.GetSeq()+1 {
-		return nil, refusal(codes.FailedPrecondition, typesv1.Reason_REASON_SEQUENCE_MISMATCH,
-			"the next step of the instance %q gets seq %d, not %d", req.GetId(), in.info.GetSeq()+1, want)
-	}
-	t := spec.Transition{From: in.info.GetState(), Action: req.GetAction(), To: req.GetToState()}
-	for _, known := range f.specs[in.info.GetSpec()].spec.Transitions {
-		if t.To == "" && known.From == t.From && known.Action == t.Action {
-			t.To = known.To
+	f.moveLocked()
+	if !req.GetStateHash() {
+		for _, g := range append(out.GetShards(), out.GetCatalog()) {
+			for _, r := range g.GetReplicas() {
+				r.StateHash, r.StateHashIndex = "", 0
+			}
 		}
 	}
-	resp := f.recordLocked(in, f.specs[in.info.GetSpec()], t, req.GetEventTime(), f.tickLocked())
-	f.requests[req.GetRequestId()] = resp
-	return f.againLocked(resp, ""), nil
+	return out, nil
 }
 
-// againLocked returns an answer, which is PENDING as often as the test asked for.
-func (f *fakeCluster) againLocked(first *spexv1.StepResponse, requestID string) *spexv1.StepResponse {
-	out := first
-	if requestID != "" {
-		out = duplicate(first)
+// fakeLevel is the feature level that the nodes know.
+const fakeLevel = 3
+
+func (f *fakeCluster) GetVersion(context.Context, *spexv1.GetVersionRequest) (*spexv1.GetVersionResponse, error) {
+	return &spexv1.GetVersionResponse{Version: "v9.8.7", FeatureLevel: fakeLevel, GoVersion: "go1.26.0"}, nil
+}
+
+// healthyStatus is a cluster of three nodes and two shards.
+func healthyStatus() *spexv1.GetStatusResponse {
+	out := &spexv1.GetStatusResponse{ClusterId: "c0ffee", ClusterName: "demo", NodeId: "n1-0001", FeatureLevel: 1, ReplicasAsked: 3}
+	names := []string{"n1", "n2", "n3"}
+	for i, name := range names {
+		out.Nodes = append(out.Nodes, &spexv1.NodeStatus{
+			Id: name + "-0001", Name: name, ClientAddress: "127.0.0.1:730" + name[1:], PeerAddress: "127.0.0.1:750" + name[1:],
+			Gossip: "alive", Reachable: true, Version: "v1.0.0", FeatureLevel: fakeLevel, Replicas: 2, Leaders: uint32(i % 2), CatalogVoter: true,
+		})
 	}
-	if first.GetVerdict() == typesv1.Verdict_VERDICT_OK {
-		return out
+	group := func(id uint32, leader int, term, applied uint64) *spexv1.ShardStatus {
+		g := &spexv1.ShardStatus{Id: id, Leader: names[leader] + "-0001", LeaderName: names[leader], Term: term, Formed: true, Instances: uint64(id) * 10, FailureTolerance: proto.Int32(1)}
+		for i, name := range names {
+			r := &spexv1.ReplicaStatus{NodeId: name + "-0001", NodeName: name, State: "follower", Voter: true, AppliedIndex: applied, CommitIndex: applied,
+				StateHash: "5f2a", StateHashIndex: applied}
+			if i == leader {
+				r.State = "leader"
+			}
+			g.Replicas = append(g.Replicas, r)
+		}
+		return g
 	}
-	key := fmt.Sprint(first.GetId(), first.GetSeq())
-	if f.asked[key]++; f.asked[key] <= f.pending {
-		out = proto.CloneOf(out)
-		out.Verdict, out.Judgement, out.Rejected = typesv1.Verdict_VERDICT_PENDING, nil, false
-	}
+	out.Catalog = group(0, 0, 2, 17)
+	out.Shards = []*spexv1.ShardStatus{group(1, 1, 3, 120), group(2, 2, 2, 98)}
 	return out
 }
 
-func duplicate(first *spexv1.StepResponse) *spexv1.StepResponse {
-	out := proto.CloneOf(first)
-	out.Duplicate = true
-	return out
-}
-
-// recordLocked stores and judges a step.
-func (f *fakeCluster) recordLocked(in *fakeInstance, s *fakeSpec, t spec.Transition, event, now *timestamppb.Timestamp) *spexv1.StepResponse {
-	verdict := typesv1.Verdict_VERDICT_OK
-	var judgement *typesv1.Judgement
-	allowed := false
-	switch {
-	case slices.Contains(s.model, t):
-	case s.mode == typesv1.ModelMode_MODEL_MODE_LEARNING:
-		s.model = append(s.model, t)
-		s.revision++
+// command puts the fake into the situation that a scenario is about.
+func (f *fakeCluster) command(t *testing.T, name string) {
+	t.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch name {
+	case "healthy":
+		f.statusAnswer = healthyStatus()
+	case "lose-n3":
+		s := healthyStatus()
+		s.Nodes[2].Gossip, s.Nodes[2].Reachable = "dead", false
+		s.Shards[1].Leader, s.Shards[1].LeaderName = "", ""
+		for _, g := range []*spexv1.ShardStatus{s.Catalog, s.Shards[0], s.Shards[1]} {
+			g.Replicas[2].State, g.Replicas[2].Error, g.Replicas[2].Lag = "unreachable", "connection refused", 4
+		}
+		f.statusAnswer = s
+	case "wrong-clock":
+		f.statusAnswer = healthyStatus()
+		n3 := f.statusAnswer.Nodes[2]
+		n3.ClockOffset, n3.Alarms = durationpb.New(time.Hour), []string{"its clock is 1h0m0s ahead of the median of the cluster"}
+	case "three-zones":
+		f.statusAnswer = healthyStatus()
+		for i, n := range f.statusAnswer.Nodes {
+			n.Zone = string(rune('a' + i))
+		}
+	case "two-zones":
+		f.statusAnswer.Nodes[2].Zone = "a"
+		f.statusAnswer.ZoneRisks = []*spexv1.ZoneRisk{{Zone: "a", Shards: []uint32{0, 1, 2}, Why: "without zone a, the catalog and shards 1, 2 would have no majority"}}
+	case "few-shards":
+		f.statusAnswer.ShardAdvice = &spexv1.ShardAdvice{
+			Shards: 8, Why: "with 2 shards for 3 nodes, 1 node cannot lead a shard", Command: "spex cluster shards 8",
+		}
+	case "auto-split":
+		f.statusAnswer.ShardAdvice.Automatic = true
+	case "diverge":
+		f.statusAnswer = healthyStatus()
+		f.statusAnswer.Shards[0].Replicas[2].StateHash = "dead"
+	case "move":
+		f.placingLocked().moves = true
+	case "spread":
+		// With four nodes, one may leave.
+		f.statusAnswer = healthyStatus()
+		f.statusAnswer.Nodes = append(f.statusAnswer.Nodes, &spexv1.NodeStatus{
+			Id: "n4-0001", Name: "n4", ClientAddress: "127.0.0.1:7304", PeerAddress: "127.0.0.1:7504", Gossip: "alive", Reachable: true, Version: "v1.0.0",
+		})
+	case "fragile":
+		f.statusAnswer = healthyStatus()
+		f.statusAnswer.PlacementPaused = true
+		f.statusAnswer.Nodes[1].State = spexv1.NodeState_NODE_STATE_DRAINING
+		f.statusAnswer.Shards[1].FailureTolerance = proto.Int32(0)
+		f.statusAnswer.Shards[1].Replicas[2].Voter = false
 	default:
-		j := model.NewChecker(s.spec, s.model).Judge(t, nil)
-		verdict = j.Verdict
-		judgement = &typesv1.Judgement{
-			Verdict: j.Verdict, Reason: j.Reason, Explanation: "A sentence about why.", BaselineEquivalent: j.BaselineEquivalent,
-			SpecVersion: s.version, ModelVersion: s.revision, Rule: string(j.Rule), Grade: string(j.Grade),
-		}
-		in.info.OffModel = true
-		allowed = f.tells && slices.Contains(s.spec.Transitions, t)
-		s.noteDeviation(in.info.GetId(), t, judgement, now, allowed)
+		t.Fatalf("unknown situation %q", name)
 	}
-	in.info.Seq++
-	in.info.State, in.info.UpdatedAt = t.To, now
-	in.steps = append(in.steps, &spexv1.Step{
-		Seq: in.info.GetSeq(), FromState: t.From, Action: t.Action, State: t.To, Time: now, EventTime: event,
-		Verdict: verdict, Judgement: judgement, Allowed: allowed,
-	})
-	return &spexv1.StepResponse{
-		Namespace: in.info.GetNamespace(), Id: in.info.GetId(), Incarnation: in.info.GetIncarnation(), Seq: in.info.GetSeq(),
-		FromState: t.From, Action: t.Action, State: t.To, Verdict: verdict, Judgement: judgement,
-		Rejected: verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT && !allowed, Allowed: allowed,
-		OffModel: in.info.GetOffModel(), Spec: s.spec.Name, SpecVersion: s.version, ModelVersion: s.revision, Shard: 1, Index: f.index,
-	}
-}
-
-func (s *fakeSpec) noteDeviation(id string, t spec.Transition, j *typesv1.Judgement, now *timestamppb.Timestamp, allowed bool) {
-	for _, d := range s.deviations {
-		if d.GetTransition().GetFrom() == t.From && d.GetTransition().GetAction() == t.Action && d.GetTransition().GetTo() == t.To {
-			d.Count++
-			d.LastInstance, d.LastTime = id, now
-			return
-		}
-	}
-	s.deviations = append(s.deviations, &spexv1.DeviationInfo{
-		Spec: s.spec.Name, SpecVersion: s.version, Transition: &typesv1.Transition{From: t.From, Action: t.Action, To: t.To},
-		Verdict: j.GetVerdict(), Reason: j.GetReason(), Explanation: j.GetExplanation(), Grade: j.GetGrade(),
-		Count: 1, FirstInstance: id, FirstTime: now, LastInstance: id, LastTime: now, Allowed: allowed,
-	})
-}
-
-// TransitionStream answers each step at once.
-func (f *fakeCluster) TransitionStream(s grpc.BidiStreamingServer[spexv1.TransitionRequest, spexv1.TransitionResult]) error {
-	for {
-		step, err := s.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		r, err := f.Transition(s.Context(), step)
-		if err != nil {
-			return err
-		}
-		result := &spexv1.TransitionResult{RequestId: step.GetRequestId(), Outcome: &spexv1.TransitionResult_Response{Response: r}}
-		if err := s.Send(result); err != nil {
-			return err
-		}
-	}
-}
-
-func (f *fakeCluster) TransitionBatch(_ context.Context, req *spexv1.TransitionBatchRequest) (*spexv1.TransitionBatchResponse, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.batches++
-	if f.refuseBatch != nil {
-		if err := f.refuseBatch(f.batches); err != nil {
-			return nil, err
-		}
-	}
-	resp := &spexv1.TransitionBatchResponse{}
-	failed := map[string]bool{}
-	for _, step := range req.GetTransitions() {
-		result := &spexv1.TransitionResult{RequestId: step.GetRequestId()}
-		r, err := f.transitionLocked(step)
-		switch {
-		case failed[step.GetId()]:
-			result.Outcome = &spexv1.TransitionResult_Error{Error: &typesv1.ErrorDetail{
-				Reason: typesv1.Reason_REASON_SEQUENCE_MISMATCH, Message: "an earlier step of the instance failed", NotApplied: true}}
-		case err != nil:
-			failed[step.GetId()] = true
-			detail := status.Convert(err).Details()[0].(*typesv1.ErrorDetail)
-			result.Outcome = &spexv1.TransitionResult_Error{Error: detail}
-		default:
-			result.Outcome = &spexv1.TransitionResult_Response{Response: r}
-		}
-		resp.Results = append(resp.Results, result)
-	}
-	return resp, nil
 }

@@ -23,8 +23,8 @@ rules:
 // presentSession returns a session with a server, whose commands have about the time of that server.
 func presentSession(t *testing.T) session {
 	t.Chdir(t.TempDir())
-	sh, _ := devShell(t, &devOptions{nodes: 1, shards: 1, dataDir: "data", httpHost: "127.0.0.1"})
-	sh.ticks.Store(2 * time.Now().Unix())
+	sh := newShell(startServer(t))
+	sh.ticks.Store(2 * serverEpoch.Unix())
 	return session{t, sh}
 }
 
@@ -109,7 +109,7 @@ func logEndSession(s session) {
 
 func TestReplayOnAClusterWithoutEventClocks(t *testing.T) {
 	t.Chdir(t.TempDir())
-	s := session{t, newShell(startFake(t))}
+	s := session{t, newShell(withFault(t, startServer(t), olderServer))}
 	s.apply("timed", "transition_timeout: 2d")
 	s.write("log.csv", "case,activity,time,to\nc,grant,2015-03-01,granted\n")
 	s.says("replay log.csv --spec timed --state to", 0, "ok 1", "deadlines were not checked", "!timeouts")

@@ -279,6 +279,6 @@ func TestLogCheckWritesFiles(t *testing.T) {
 	} {
 		s.says(command, cli.ExitUsage, want)
 	}
-	s.sh = newShell(startFake(t))
+	s.sh = newShell(startServer(t))
 	s.says("replay log.csv --spec loan.yaml", cli.ExitUsage, "spex log check LOG loan.yaml")
 }

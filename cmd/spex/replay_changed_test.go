@@ -27,8 +27,8 @@ func changedLog(t *testing.T, activities ...string) string {
 // event, and both ways out work.
 func TestReplayOfAChangedLog(t *testing.T) {
 	_, yaml := writeLog(t, 1, 3)
-	fake := startFake(t)
-	sh := newShell(fake)
+	s := startServer(t)
+	sh := newShell(s)
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
 	sh.mustRun(t, cli.ExitOK, replayArgs(changedLog(t, "a0", "a2"))...)
 	grown := changedLog(t, "a0", "a1", "a2")
@@ -52,9 +52,7 @@ func TestReplayOfAChangedLog(t *testing.T) {
 			t.Errorf("run %d after the deletion: %+v", run, r)
 		}
 	}
-	fake.mu.Lock()
-	defer fake.mu.Unlock()
-	if steps := fake.instances["c-1"].steps; len(steps) != 4 {
+	if steps := historyOf(t, s, "c-1"); len(steps) != 4 {
 		t.Errorf("the instance has %d steps, want 4", len(steps))
 	}
 }
@@ -62,7 +60,7 @@ func TestReplayOfAChangedLog(t *testing.T) {
 // The message also names another state, and another way to replay.
 func TestReplayNamesAnotherState(t *testing.T) {
 	_, yaml := writeLog(t, 1, 3)
-	sh := newShell(startFake(t))
+	sh := newShell(startServer(t))
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
 	log := changedLog(t, "a0", "a1")
 	sh.mustRun(t, cli.ExitOK, replayArgs(log)...)

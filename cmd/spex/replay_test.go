@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/uuid"
@@ -16,6 +17,8 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/server"
 )
 
 // writeLog writes a log of cases c0, c1, ... whose events a0, a1, ... are spread
@@ -71,20 +74,46 @@ func parseReplay(t *testing.T, out string) replayJSON {
 	return r
 }
 
-// histories checks that every case was played completely, once and in order.
-func (f *fakeCluster) histories(t *testing.T, cases, events int) {
+// historyOf returns the steps that a server has of an instance.
+func historyOf(t *testing.T, s *server.Server, id string) []*spexv1.Step {
 	t.Helper()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.instances) != cases {
-		t.Errorf("%d instances, want %d", len(f.instances), cases)
+	resp, err := s.Node().GetHistory(t.Context(), &spexv1.GetHistoryRequest{Namespace: "default", Id: id, PageSize: 1000})
+	if err != nil {
+		t.Fatal(err)
 	}
-	for id, in := range f.instances {
-		if len(in.steps) != events+1 {
-			t.Errorf("%s has %d steps, want %d", id, len(in.steps), events+1)
+	return resp.GetSteps()
+}
+
+// refuseBatches returns a fault that lets refuse fail the n-th TransitionBatch (from 1) as a whole.
+func refuseBatches(refuse func(n int64) error) fault {
+	var batches atomic.Int64
+	return func(req any, serve func() (any, error)) (any, error) {
+		if _, ok := req.(*spexv1.TransitionBatchRequest); ok {
+			if err := refuse(batches.Add(1)); err != nil {
+				return nil, err
+			}
+		}
+		return serve()
+	}
+}
+
+// histories checks that every case was played completely, once and in order.
+func histories(t *testing.T, at *server.Server, cases, events int) {
+	t.Helper()
+	list, err := at.Node().ListInstances(t.Context(), &spexv1.ListInstancesRequest{Namespace: "default", PageSize: 1000})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(list.GetInstances()) != cases {
+		t.Errorf("%d instances, want %d", len(list.GetInstances()), cases)
+	}
+	for _, in := range list.GetInstances() {
+		id, steps := in.GetId(), historyOf(t, at, in.GetId())
+		if len(steps) != events+1 {
+			t.Errorf("%s has %d steps, want %d", id, len(steps), events+1)
 			continue
 		}
-		for i, s := range in.steps[1:] {
+		for i, s := range steps[1:] {
 			if want := fmt.Sprintf("a%d", i); s.GetAction() != want || s.GetSeq() != uint64(i+2) {
 				t.Errorf("%s: step %d is %s with seq %d, want %s", id, i, s.GetAction(), s.GetSeq(), want)
 			}
@@ -97,10 +126,8 @@ func (f *fakeCluster) histories(t *testing.T, cases, events int) {
 func TestReplaySurvivesLostBatches(t *testing.T) {
 	const cases, events = 40, 150 // more events than one batch has
 	log, yaml := writeLog(t, cases, events)
-	fake := startFake(t)
-	sh := newShell(fake)
-	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
-	fake.refuseBatch = func(n int) error {
+	s := startServer(t)
+	sh := newShell(withFault(t, s, refuseBatches(func(n int64) error {
 		switch n % 5 {
 		case 0:
 			return refusal(codes.Unavailable, typesv1.Reason_REASON_NO_LEADER, "no leader")
@@ -108,7 +135,8 @@ func TestReplaySurvivesLostBatches(t *testing.T) {
 			return status.Error(codes.Unavailable, "connection lost")
 		}
 		return nil
-	}
+	})))
+	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
 	r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log, "--concurrency", "16")...))
 	if r.Cases != cases || r.Events != cases*events || r.OK != r.Events || r.Errors != 0 {
 		t.Errorf("summary %+v", r)
@@ -116,26 +144,20 @@ func TestReplaySurvivesLostBatches(t *testing.T) {
 	if r.Retries == 0 {
 		t.Error("no retries are reported")
 	}
-	fake.histories(t, cases, events)
+	histories(t, s, cases, events)
 
-	fake.mu.Lock()
-	fake.refuseBatch = nil
-	before := fake.index
-	fake.mu.Unlock()
+	sh = newShell(s)
 	again := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log)...))
 	if again.OK != r.OK || again.Cases != r.Cases {
 		t.Errorf("the second run reports %+v, the first %+v", again, r)
 	}
-	if fake.index != before {
-		t.Errorf("the second run wrote %d entries", fake.index-before)
-	}
+	histories(t, s, cases, events)
 }
 
 // A refused case stops at the refused step. The other cases continue, and the counts stay exact.
 func TestReplayCountsRefusedCases(t *testing.T) {
 	log, yaml := writeLog(t, 4, 3)
-	fake := startFake(t)
-	sh := newShell(fake)
+	sh := newShell(startServer(t))
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
 	sh.mustRun(t, cli.ExitOK, "instance", "init", "p", "c1")
 	out := sh.mustRun(t, cli.ExitFailed, replayArgs(log)...)
@@ -156,14 +178,12 @@ func TestReplayCountsRefusedCases(t *testing.T) {
 // A step of another writer in the middle of a case is found by expected_seq.
 func TestReplayNamesTheEventThatIsRefused(t *testing.T) {
 	log, yaml := writeLog(t, 1, 3)
-	fake := startFake(t)
-	sh := newShell(fake)
+	sh := newShell(startServer(t))
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
-	sh.mustRun(t, cli.ExitOK, replayArgs(log)...)
-	fake.mu.Lock()
-	// The cluster forgets the last step's request, and another writer took its place.
-	delete(fake.requests, replayRequestID("default", "p", "c0", 4, 0))
-	fake.mu.Unlock()
+	shorter, _ := writeLog(t, 1, 2)
+	sh.mustRun(t, cli.ExitOK, replayArgs(shorter)...)
+	// Another writer takes the place of the last step.
+	sh.mustRun(t, cli.ExitOK, "instance", "transition", "c0", "a2", "a2")
 	r := parseReplay(t, sh.mustRun(t, cli.ExitFailed, replayArgs(log)...))
 	if r.OK != 2 || r.Errors != 1 {
 		t.Errorf("summary %+v", r)
@@ -176,15 +196,14 @@ func TestReplayNamesTheEventThatIsRefused(t *testing.T) {
 // If the cluster stops answering, the replay ends within the time limit of a request.
 func TestReplayGivesUpWhenTheClusterStaysAway(t *testing.T) {
 	log, yaml := writeLog(t, 20, 2)
-	fake := startFake(t)
-	sh := newShell(fake)
-	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
-	fake.refuseBatch = func(n int) error {
+	s := startServer(t)
+	sh := newShell(withFault(t, s, refuseBatches(func(n int64) error {
 		if n > 4 {
 			return refusal(codes.Unavailable, typesv1.Reason_REASON_NO_LEADER, "no leader")
 		}
 		return nil
-	}
+	})))
+	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
 	out := sh.mustRun(t, cli.ExitFailed, replayArgs(log, "--timeout", "300ms", "--concurrency", "2")...)
 	if out != "" {
 		t.Errorf("a summary of a broken replay: %s", out)
@@ -192,23 +211,21 @@ func TestReplayGivesUpWhenTheClusterStaysAway(t *testing.T) {
 	if !strings.Contains(sh.stderr.String(), "run the same command again") || !strings.Contains(sh.stderr.String(), "no leader") {
 		t.Errorf("stderr:\n%s", sh.stderr.String())
 	}
-	fake.refuseBatch = nil
+	sh = newShell(s)
 	r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log)...))
 	if r.OK != 40 {
 		t.Errorf("summary after going on %+v", r)
 	}
-	fake.histories(t, 20, 2)
+	histories(t, s, 20, 2)
 }
 
 // Verdicts that stay pending are counted as pending, and never twice.
 func TestReplayPendingVerdicts(t *testing.T) {
 	log, yaml := writeLog(t, 3, 2)
-	fake := startFake(t)
-	sh := newShell(fake)
+	sh := newShell(withFault(t, startServer(t), slowJudge(3)))
 	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
 	sh.mustRun(t, cli.ExitOK, "instance", "init", "p", "teacher")
 	sh.mustRun(t, cli.ExitOK, "model", "seal", "p")
-	fake.pending = 3
 	r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log)...))
 	if r.Pending != 0 || r.DeviationStillEquivalent+r.DeviationNotEquivalent != 6 {
 		t.Errorf("summary %+v", r)

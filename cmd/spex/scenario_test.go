@@ -7,19 +7,17 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/long"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
-	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/server"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -29,9 +27,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// shell runs commands in process against a fake cluster.
+// shell runs commands in process.
 type shell struct {
-	fake  *fakeCluster
 	env   map[string]string
 	stdin string
 	tty   bool
@@ -42,10 +39,11 @@ type shell struct {
 	stderr bytes.Buffer
 }
 
-func newShell(fake *fakeCluster) *shell {
-	s := &shell{fake: fake, env: map[string]string{}}
-	if fake != nil {
-		s.env["SPEX_ADDR"] = fake.addr
+// newShell returns a shell for a server, or for commands that need none if that is nil.
+func newShell(at interface{ Addr() string }) *shell {
+	s := &shell{env: map[string]string{}}
+	if at != nil {
+		s.env["SPEX_ADDR"] = at.Addr()
 	}
 	return s
 }
@@ -97,7 +95,8 @@ func fields(line string) []string {
 
 // TestScenarios runs the command lines of testdata/scenarios and compares what
 // they print with what the files say. Lines beginning with $ are commands, with #
-// remarks; everything else is output. -update rewrites the files.
+// remarks; everything else is output. -update rewrites the files. Each file has a real
+// server of its own; see scenario.runLine for the commands.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(files) == 0 {
@@ -136,11 +135,21 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
+// scenario is one file of commands while it runs.
+type scenario struct {
+	sh     *shell
+	server *server.Server
+	// fake is nil until a command needs it.
+	fake *fakeCluster
+	// page is the last token of a page that a command has printed.
+	page string
+}
+
 // play runs a scenario and returns its transcript.
 func play(t *testing.T, script string) string {
 	t.Helper()
-	fake := startFake(t)
-	sh := newShell(fake)
+	s := &scenario{server: startServer(t)}
+	s.sh = newShell(s.server)
 	var out strings.Builder
 	for _, line := range strings.Split(script, "\n") {
 		switch {
@@ -151,7 +160,7 @@ func play(t *testing.T, script string) string {
 			fmt.Fprintln(&out, line)
 		case strings.HasPrefix(line, "$ "):
 			fmt.Fprintln(&out, line)
-			out.WriteString(maskSentences(runLine(t, sh, line[2:])))
+			out.WriteString(s.mask(s.runLine(t, line[2:])))
 		}
 	}
 	return out.String()
@@ -159,21 +168,41 @@ func play(t *testing.T, script string) string {
 
 var (
 	scenarioMark = regexp.MustCompile(`(?m)^[#$]`)
-	noteSentence = regexp.MustCompile(`(?m)^(    [A-Z_]+): .*$`)
-	jsonSentence = regexp.MustCompile(`("explanation"): ".+"`)
+	// serverTime and serverTimeJSON match the hour that begins at serverEpoch.
+	serverTime     = regexp.MustCompile(`(2026-02-03 04):\d\d:\d\d(\.\d{3})?Z`)
+	serverTimeJSON = regexp.MustCompile(`(2026-02-03T04):\d\d:\d\d(\.\d+)?Z`)
+	// logIndex matches places in a log, which also has entries that the server makes by itself. A token of a page
+	// contains one.
+	logIndex  = regexp.MustCompile(`("index": |"catalog_index": |"incarnation": |stale, at index )[1-9]\d*`)
+	pageToken = regexp.MustCompile(`(?:Older steps: .* --page |"next_page": ")([\w-]+)`)
+	// shardModel matches the version of the model that the shard of a step had, which follows that of the catalog.
+	shardModel = regexp.MustCompile(`("model_version": )\d+(,\n  "shard")`)
 )
 
-// maskSentences hides the sentences about why something deviates: package model owns and tests their
-// wording.
-func maskSentences(out string) string {
-	out = noteSentence.ReplaceAllString(out, "$1: SENTENCE")
-	return jsonSentence.ReplaceAllString(out, `$1: "SENTENCE"`)
+// mask hides what differs between two runs. Times in tables keep their width.
+func (s *scenario) mask(out string) string {
+	out = serverTime.ReplaceAllStringFunc(out, func(at string) string {
+		return "2026-02-03 04:mm:ss.fff"[:len(at)-1] + "Z"
+	})
+	out = serverTimeJSON.ReplaceAllString(out, "$1:mm:ssZ")
+	out = logIndex.ReplaceAllString(out, "${1}INDEX")
+	out = shardModel.ReplaceAllString(out, "${1}VERSION$2")
+	if m := pageToken.FindStringSubmatch(out); m != nil {
+		s.page = m[1]
+		out = strings.ReplaceAll(out, s.page, "PAGE")
+	}
+	return strings.ReplaceAll(out, s.server.NodeID(), "n1-ID")
 }
 
-// runLine runs one command of a scenario.
-func runLine(t *testing.T, sh *shell, line string) string {
+// runLine runs one command of a scenario:
+//
+//	spex ARG...     the program; the argument PAGE stands for the last token of a page
+//	cat FILE        prints a file
+//	fault NAME      from here on, calls reach the server through that fault, or directly for "none"
+//	fake SITUATION  from here on, calls reach a fakeCluster, which is put into that situation
+func (s *scenario) runLine(t *testing.T, line string) string {
 	t.Helper()
-	args := fields(line)
+	sh, args := s.sh, fields(line)
 	switch args[0] {
 	case "cat":
 		data, err := os.ReadFile(args[1])
@@ -182,7 +211,11 @@ func runLine(t *testing.T, sh *shell, line string) string {
 		}
 		return string(data)
 	case "spex":
+		if i := slices.Index(args, "PAGE"); i >= 0 {
+			args[i] = s.page
+		}
 		code := sh.run(t, args[1:]...)
+		settle(t, s.server)
 		var out strings.Builder
 		// Output that begins like a command or a remark gets a backslash.
 		out.WriteString(scenarioMark.ReplaceAllString(sh.stdout.String(), `\$0`))
@@ -195,82 +228,32 @@ func runLine(t *testing.T, sh *shell, line string) string {
 			fmt.Fprintf(&out, "exit %d\n", code)
 		}
 		return out.String()
+	case "fault":
+		sh.env["SPEX_ADDR"] = s.faultyAddr(t, args[1])
+		return ""
 	case "fake":
-		return sh.fake.command(t, args[1])
+		if s.fake == nil {
+			s.fake = startFake(t)
+		}
+		s.fake.command(t, args[1])
+		sh.env["SPEX_ADDR"] = s.fake.Addr()
+		return ""
 	}
 	t.Fatalf("unknown command %q", line)
 	return ""
 }
 
-// command puts the fake into the situation that a scenario is about.
-func (f *fakeCluster) command(t *testing.T, name string) string {
+// faultyAddr returns an address at which the server has the named fault.
+func (s *scenario) faultyAddr(t *testing.T, name string) string {
 	t.Helper()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch name {
-	case "knows-rules":
-		f.level = 7
-	case "lose-n3":
-		s := healthyStatus()
-		s.Nodes[2].Gossip, s.Nodes[2].Reachable = "dead", false
-		s.Shards[1].Leader, s.Shards[1].LeaderName = "", ""
-		for _, g := range []*spexv1.ShardStatus{s.Catalog, s.Shards[0], s.Shards[1]} {
-			g.Replicas[2].State, g.Replicas[2].Error, g.Replicas[2].Lag = "unreachable", "connection refused", 4
-		}
-		f.statusAnswer = s
-	case "wrong-clock":
-		f.statusAnswer = healthyStatus()
-		n3 := f.statusAnswer.Nodes[2]
-		n3.ClockOffset, n3.Alarms = durationpb.New(time.Hour), []string{"its clock is 1h0m0s ahead of the median of the cluster"}
-	case "three-zones":
-		f.statusAnswer = healthyStatus()
-		for i, n := range f.statusAnswer.Nodes {
-			n.Zone = string(rune('a' + i))
-		}
-	case "two-zones":
-		f.statusAnswer.Nodes[2].Zone = "a"
-		f.statusAnswer.ZoneRisks = []*spexv1.ZoneRisk{{Zone: "a", Shards: []uint32{0, 1, 2}, Why: "without zone a, the catalog and shards 1, 2 would have no majority"}}
-	case "few-shards":
-		f.statusAnswer.ShardAdvice = &spexv1.ShardAdvice{
-			Shards: 8, Why: "with 2 shards for 3 nodes, 1 node cannot lead a shard", Command: "spex cluster shards 8", Automatic: f.settingsLocked().GetAutoSplit(),
-		}
-	case "diverge":
-		f.statusAnswer = healthyStatus()
-		f.statusAnswer.Shards[0].Replicas[2].StateHash = "dead"
-	case "move":
-		f.placingLocked().moves = true
-	case "spread":
-		// With four nodes, one may leave.
-		f.statusAnswer = healthyStatus()
-		f.statusAnswer.Nodes = append(f.statusAnswer.Nodes, &spexv1.NodeStatus{
-			Id: "n4-0001", Name: "n4", ClientAddress: "127.0.0.1:7304", PeerAddress: "127.0.0.1:7504", Gossip: "alive", Reachable: true, Version: "v1.0.0",
-		})
-	case "fragile":
-		f.statusAnswer = healthyStatus()
-		f.statusAnswer.PlacementPaused = true
-		f.statusAnswer.Nodes[1].State = spexv1.NodeState_NODE_STATE_DRAINING
-		f.statusAnswer.Shards[1].FailureTolerance = proto.Int32(0)
-		f.statusAnswer.Shards[1].Replicas[2].Voter = false
-	case "fail-shard":
-		f.listFailures = []*spexv1.ShardFailure{{Shard: 2, Error: &typesv1.ErrorDetail{Reason: typesv1.Reason_REASON_NO_LEADER, Message: "no leader"}}}
-	case "tell-allowed":
-		f.tells = true
-	case "learned-a-bug":
-		s := f.specs["order"]
-		s.deviations = append(s.deviations, &spexv1.DeviationInfo{
-			Spec: "order", SpecVersion: s.version, Transition: &typesv1.Transition{From: "created", Action: "ship", To: "shipped"},
-			Verdict: typesv1.Verdict_VERDICT_OK, Count: 2, FirstInstance: "o-first", FirstTime: f.tickLocked(), LastInstance: "o-last", LastTime: f.tickLocked(),
-			RunViolation: &typesv1.RunViolation{
-				Kind: typesv1.RunViolationKind_RUN_VIOLATION_KIND_FORBIDDEN, Seq: 2, FoundSeq: 2, WhileLearning: true,
-				Explanation: "Specification \"order\" does not allow \"ship\" after no action.",
-			},
-		})
-	case "pending-twice":
-		f.pending = 2
-	default:
-		t.Fatalf("unknown situation %q", name)
+	if name == "none" {
+		return s.server.Addr()
 	}
-	return ""
+	f := map[string]fault{"silent-shard": silentShard(), "pending-twice": slowJudge(2), "short-pages": shortPages, "older-server": olderServer}[name]
+	if f == nil {
+		t.Fatalf("unknown fault %q", name)
+	}
+	return withFault(t, s.server, f).Addr()
 }
 
 // firstDifference shows the first lines that differ.

@@ -74,7 +74,7 @@ func TestDryRunAndMigrate(t *testing.T) {
 func TestApplySaysWhatANewRetentionNeeds(t *testing.T) {
 	const parcel = "name: parcel\nmodel: specification\ntransitions: [[sent, deliver, delivered]]\n"
 	const pruned, advice = parcel + "prune_timeout: 30d\nprunable_states: terminal\n", "does not reach 1 instance of other versions: run 'spex spec migrate parcel'"
-	sh, _ := devShell(t, &devOptions{nodes: 1, shards: 1, dataDir: t.TempDir(), httpHost: "127.0.0.1"})
+	sh := newShell(startServer(t))
 	apply := func(document string) string {
 		sh.stdin = document
 		return sh.mustRun(t, cli.ExitOK, "spec", "apply", "-")
