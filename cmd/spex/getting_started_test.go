@@ -1,18 +1,19 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
-	"log/slog"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/long"
-	"github.com/spexio/spex/server"
 )
 
 // machine matches the text that differs between two starts of a cluster.
@@ -54,16 +55,13 @@ func followPage(t *testing.T, name string, minCommands int) {
 			t.Fatal(err)
 		}
 	}
-	o := &devOptions{nodes: 3, shards: 4, dataDir: "spex-data", httpHost: "127.0.0.1"}
-	sh, nodes := devShell(t, o)
+	sh, addresses := devShell(t, "--data-dir", "spex-data")
 	ran := 0
 	for command, want := range transcripts(string(page)) {
 		ran++
 		var got string
 		if strings.HasPrefix(command, "spex dev ") {
-			var out bytes.Buffer
-			printAddresses((&cli.App{Stdout: &out}), nodes, o, o.dataDir)
-			got = machine.ReplaceAllString(out.String(), "$1")
+			got = machine.ReplaceAllString(addresses, "$1")
 			want = machine.ReplaceAllString(want, "$1")
 		} else {
 			sh.run(t, fields(command)[1:]...)
@@ -78,25 +76,30 @@ func followPage(t *testing.T, name string, minCommands int) {
 	}
 }
 
-// devShell starts a cluster like that of spex dev, and returns a shell for it.
-func devShell(t *testing.T, o *devOptions) (*shell, []*server.Server) {
-	nodes, err := startDevNodes(&cli.App{}, o, "127.0.0.1", 0, o.dataDir, slog.New(slog.DiscardHandler))
+// devShell runs spex dev on free ports until the test ends. It returns a shell for the cluster, and what the command
+// has printed when the cluster is ready.
+func devShell(t *testing.T, flags ...string) (*shell, string) {
+	t.Helper()
+	out, stdout := io.Pipe()
+	a := &cli.App{Stdout: stdout, Stderr: t.Output(), Env: func(string) string { return "" }, Now: time.Now}
+	ended := make(chan int, 1)
+	go func() {
+		defer stdout.Close()
+		ended <- run(t.Context(), a, append([]string{"dev", "--listen", "127.0.0.1:0"}, flags...))
+	}()
 	t.Cleanup(func() {
-		if err := closeAll(nodes); err != nil {
-			t.Error(err)
+		_, _ = io.Copy(io.Discard, out)
+		if status := <-ended; status != cli.ExitOK {
+			t.Errorf("spex dev: exit %d", status)
 		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range nodes {
-		if err := s.Ready(t.Context()); err != nil {
-			t.Fatal(err)
+	var printed string
+	for lines := bufio.NewScanner(out); !strings.Contains(printed, "\n  data "); printed += lines.Text() + "\n" {
+		if !lines.Scan() {
+			t.Fatalf("spex dev ended after %q", printed)
 		}
 	}
-	sh := newShell(nil)
-	sh.env["SPEX_ADDR"] = nodes[0].Addr()
-	return sh, nodes
+	return newShell(address(regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(printed))), printed
 }
 
 // transcripts returns the commands of a page, each with the output that the page shows.

@@ -60,6 +60,6 @@ func TestALostNodeIsToldFromItsNamesake(t *testing.T) {
 }
 
 func TestDevWithOneNodeIsHealthy(t *testing.T) {
-	sh, _ := devShell(t, &devOptions{nodes: 1, shards: 1, dataDir: t.TempDir(), httpHost: "127.0.0.1"})
+	sh, _ := devShell(t, "--nodes", "1", "--shards", "1")
 	sh.mustRun(t, cli.ExitOK, "cluster", "status", "--wait", "--within", "30s")
 }
