@@ -61,6 +61,7 @@ var offline = []string{"server", "dev", "check", "diff", "log", "lts", "cert", "
 
 // commands returns the top-level commands.
 func commands(a *cli.App) []*cobra.Command {
+	version := buildVersion().Version
 	return []*cobra.Command{
 		newSpecCommand(a),
 		newInstanceCommand(a),
@@ -80,9 +81,9 @@ func commands(a *cli.App) []*cobra.Command {
 		drill.NewCommand(a, newDeviationReader()),
 		access.NewTokenCommand(a),
 		access.NewChangesCommand(a),
-		newServerCommand(a),
+		newServerCommand(a, version),
 		access.NewCertCommand(a),
-		newDevCommand(a),
+		newDevCommand(a, version),
 		cluster.NewRecoverCommand(a),
 		backup.NewCommand(a), backup.NewRestoreCommand(a),
 		newVersionCommand(a),
