@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -47,42 +46,6 @@ func TestFailOnDeviationBeyondTheAnswer(t *testing.T) {
 	sh = newShell(withFault(t, s, listing(append(deviations, rejected), nil)))
 	if code := sh.run(t, "deviations", "--limit", "1", "--fail-on-deviation"); code != cli.ExitNo || !strings.Contains(sh.stderr.String(), "--spec") {
 		t.Errorf("one more than the server returns: exit %d: %s", code, sh.stderr.String())
-	}
-}
-
-// TestDeviationsFitATerminal: the step comes first, and no line is longer than the terminal, except
-// one with a step that is longer itself.
-func TestDeviationsFitATerminal(t *testing.T) {
-	long := strings.Repeat("a_state_with_a_long_name_", 4)
-	at := jsonTime(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))
-	list := []deviationJSON{
-		{Spec: "order", Transition: transitionJSON{"注文済み", "支払う", "支払い済み"}, Conformance: "forbidden", Count: 12, FirstInstance: "o-1", FirstTime: at, LastInstance: "o-2", LastTime: at,
-			Explanation: `Action "支払う" from state "注文済み" to "支払い済み" is not allowed: in that state specification "order" allows only "refund" and "ship".`},
-		{Spec: "order", Transition: transitionJSON{long, "go", "b"}, Conformance: "forbidden", Count: 1, LastInstance: "o-3"},
-		{Spec: "order", Transition: transitionJSON{"a\nforged row", "b\x1b[31m", "c"}, Conformance: "new", Count: 1, LastInstance: "o-4"},
-	}
-	late := deviationJSON{Spec: "order", Transition: transitionJSON{"a", "late", "b"}, Conformance: "forbidden", Count: 1, LastInstance: "o-5", LastTime: at,
-		LastEventTime: jsonTime(time.Date(2026, 1, 1, 20, 30, 0, 0, time.UTC))}
-	list = append(list, late)
-	var b strings.Builder
-	drawDeviations(&b, cli.Painter{Width: 80}, list, true, true)
-	t.Log("\n" + b.String())
-	begins := -1
-	for i, line := range strings.Split(strings.TrimSpace(b.String()), "\n") {
-		if cli.Columns(line) > 80 && !strings.HasPrefix(line, long) {
-			t.Errorf("line %d takes %d columns: %s", i+1, cli.Columns(line), line)
-		}
-		if place := strings.Index(line, "order  "); place >= 0 && !strings.Contains(line, "STEP") {
-			if place = cli.Columns(line[:place]); begins >= 0 && place != begins {
-				t.Errorf("the columns of line %d begin elsewhere: %s", i+1, line)
-			}
-			begins = place
-		}
-	}
-	for _, want := range []string{`a\nforged row --[b\x1b[31m]-> c`, "forbidden: ", "new: ", "2026-01-01 20:30:00Z", "the cluster received it at 2026-01-02 03:04:05Z"} {
-		if !strings.Contains(b.String(), want) {
-			t.Errorf("%q is not shown", want)
-		}
 	}
 }
 

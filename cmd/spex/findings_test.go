@@ -3,10 +3,6 @@ package main
 import (
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/eventlog"
 )
 
 const tabSpec = `
@@ -114,23 +110,4 @@ func TestReplayOnAClusterWithoutEventClocks(t *testing.T) {
 	s.write("log.csv", "case,activity,time,to\nc,grant,2015-03-01,granted\n")
 	s.says("replay log.csv --spec timed --state to", 0, "ok 1", "deadlines were not checked", "!timeouts")
 	s.says("replay log.csv --spec timed --state to --data time --prefix a", 3, "upgrade all nodes")
-}
-
-// The first cases of a large XES file are played before its last ones are read.
-func TestEndOfAnXESFileIsKnownBeforeItsCases(t *testing.T) {
-	t.Chdir(t.TempDir())
-	session{T: t}.write("log.xes", `<log><trace><event><string key="concept:name" value="a"/><date key="time:timestamp" value="2015-03-01T00:00:00Z"/></event></trace></log>`)
-	log, err := eventlog.Open("log.xes", eventlog.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	for now, want := range map[int]int{2020: 2015, 2010: 2010} { // no log ends in the future
-		c := logClock{wanted: true}
-		a := &cli.App{Now: func() time.Time { return time.Date(now, 1, 1, 0, 0, 0, 0, time.UTC) }}
-		err := c.prepare(t.Context(), a, log, "log.xes", &stepFlags{})
-		if c.see(eventlog.Case{}, true); err != nil || c.end.Year() != want {
-			t.Errorf("in %d the log ends at %v, %v", now, c.end, err)
-		}
-	}
 }

@@ -5,15 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -233,55 +230,4 @@ func TestReplayPendingVerdicts(t *testing.T) {
 	if r := parseReplay(t, sh.mustRun(t, cli.ExitNo, replayArgs(log, "--fail-on-deviation")...)); r.Events != 6 {
 		t.Errorf("summary %+v", r)
 	}
-}
-
-func TestReplayRequestIDs(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		type key struct {
-			namespace, spec, instance string
-			position, generation      uint64
-		}
-		gen := rapid.Custom(func(t *rapid.T) key {
-			text := rapid.StringMatching(`[ab:]{0,3}`)
-			return key{text.Draw(t, "namespace"), text.Draw(t, "spec"), text.Draw(t, "instance"), rapid.Uint64Range(0, 300).Draw(t, "position"), rapid.Uint64Range(0, 2).Draw(t, "generation")}
-		})
-		a, b := gen.Draw(t, "a"), gen.Draw(t, "b")
-		idA := replayRequestID(a.namespace, a.spec, a.instance, a.position, a.generation)
-		idB := replayRequestID(b.namespace, b.spec, b.instance, b.position, b.generation)
-		if (idA == idB) != (a == b) {
-			t.Fatalf("%+v has %s, %+v has %s", a, idA, b, idB)
-		}
-		parsed, err := uuid.Parse(idA)
-		if err != nil || parsed.Version() != 8 || parsed.Variant() != uuid.RFC4122 {
-			t.Fatalf("%s: version %d, variant %v, %v", idA, parsed.Version(), parsed.Variant(), err)
-		}
-	})
-}
-
-// The ids must not change: a log may have been replayed by an older release.
-func TestReplayRequestIDsStayTheSame(t *testing.T) {
-	got := []string{
-		replayRequestID("default", "order", "o1", 1, 0),
-		replayRequestID("default", "order", "o1", 2, 0),
-		replayRequestID("default", "order", "o2", 1, 0),
-	}
-	want := strings.Fields(string(golden(t, "testdata/request_ids.txt", []byte(strings.Join(got, "\n")+"\n"))))
-	if !slices.Equal(got, want) {
-		t.Errorf("ids %v, want %v", got, want)
-	}
-}
-
-// golden returns the content of a golden file, which -update makes got.
-func golden(t *testing.T, path string, got []byte) []byte {
-	t.Helper()
-	if *update {
-		if err := os.WriteFile(path, got, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return want
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	oldserver "github.com/spexio/spex/internal/conformance/fill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -32,4 +33,19 @@ func TestJointDeviationsAreShown(t *testing.T) {
 			t.Errorf("%q is not in:\n%s", want, text)
 		}
 	}
+}
+
+func TestWatchShowsRunViolations(t *testing.T) {
+	v := &typesv1.RunViolation{Kind: typesv1.RunViolationKind_RUN_VIOLATION_KIND_FORBIDDEN, Seq: 3, FoundSeq: 3, Explanation: "it does not allow \"evil\"."}
+	report := ofOlderServer(&spexv1.Report{Kind: client.ReportRunViolation, Transition: &typesv1.Transition{}, RunViolation: v})
+	var b strings.Builder
+	if drawEvent(&b, cli.Painter{}, reportToEvent(client.Report{Report: report})); !strings.Contains(b.String(), "run_violation  ") {
+		t.Error(b.String())
+	}
+}
+
+// ofOlderServer completes a message as the client does.
+func ofOlderServer[M any](m M) M {
+	oldserver.Message(m)
+	return m
 }

@@ -1,0 +1,30 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	oldserver "github.com/spexio/spex/internal/conformance/fill"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// The text output also has run violations.
+func TestRunViolationsAreShown(t *testing.T) {
+	v := &typesv1.RunViolation{Kind: typesv1.RunViolationKind_RUN_VIOLATION_KIND_FORBIDDEN, Seq: 3, FoundSeq: 3, Explanation: "it does not allow \"evil\"."}
+	step, instance := &spexv1.StepResponse{Id: "o1", Seq: 3, RunViolation: v}, &spexv1.Instance{RunViolation: v}
+	oldserver.Message(step)
+	oldserver.Message(instance)
+	var b strings.Builder
+	if drawStepResult(&b, cli.Painter{}, stepResultToJSON(step)); !strings.Contains(b.String(), "why   it does not") {
+		t.Error(b.String())
+	}
+	b.Reset()
+	if drawInstance(&b, cli.Painter{}, instanceHistoryJSON{instanceJSON: instanceToJSON(instance)}, 0); !strings.Contains(b.String(), "conformance  forbidden") {
+		t.Error(b.String())
+	}
+	if j := runViolationToJSON(v); j.Kind != "FORBIDDEN" {
+		t.Errorf("%+v", j)
+	}
+}
