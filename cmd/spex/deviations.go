@@ -189,12 +189,16 @@ func older(deviations []deviationJSON, newest map[string]uint64) bool {
 func allowByName(ctx context.Context, c *client.Client, deviations []*spexv1.DeviationInfo) {
 	ctx, cancel := context.WithTimeout(ctx, specLookup)
 	defer cancel()
-	known := map[modelOf][]*typesv1.Transition{}
+	type specVersion struct {
+		spec    string
+		version uint64
+	}
+	known := map[specVersion][]*typesv1.Transition{}
 	for _, d := range deviations {
 		if d.Conformance != client.ConformanceUnclear || d.Reason != model.ReasonBaselineNotEquivalent || d.Grade != string(explain.CoverageGap) {
 			continue
 		}
-		v := modelOf{spec: d.Spec, version: d.SpecVersion}
+		v := specVersion{spec: d.Spec, version: d.SpecVersion}
 		if _, asked := known[v]; !asked {
 			s, _, _ := c.GetSpecification(ctx, v.spec, v.version) // without it the deviation stays unclear
 			known[v] = s.GetTransitions()

@@ -90,7 +90,7 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) l
 		f := &g.Example
 		return findingGroupJSON{
 			Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
-			Transition: transitionJSON{f.Step.From, f.Step.Action, f.Step.To}, Case: f.Case, Line: f.Line, Time: jsonTime(f.Time), Reason: f.Reason,
+			Transition: transitionJSON{From: f.Step.From, Action: f.Step.Action, To: f.Step.To}, Case: f.Case, Line: f.Line, Time: jsonTime(f.Time), Reason: f.Reason,
 		}
 	})
 	return out

@@ -17,12 +17,11 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// maxReviewed is the largest number of transitions in one review. maxModelEvents is the number of
-// events that the cluster keeps of the history of a model.
-const (
-	maxReviewed    = 100
-	maxModelEvents = 100
-)
+// maxReviewed is the largest number of transitions in one review.
+const maxReviewed = 100
+
+// maxModelEvents is the number of events that the cluster keeps of the history of a model.
+const maxModelEvents = 100
 
 // reviewFlags are the flags that accept and reject have in common.
 type reviewFlags struct {
