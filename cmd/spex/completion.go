@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/cluster"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/termtext"
 )
 
@@ -129,7 +130,7 @@ func completeSpecs(ctx context.Context, c *client.Client, _ []string, word strin
 	resp, err := c.ListSpecifications(ctx)
 	for _, s := range resp.GetSpecifications() {
 		if strings.HasPrefix(s.GetName(), word) {
-			found = append(found, cobra.CompletionWithDesc(s.GetName(), fmt.Sprintf("version %d, model %s", s.GetVersion(), modeName(s.GetModel().GetMode()))))
+			found = append(found, cobra.CompletionWithDesc(s.GetName(), fmt.Sprintf("version %d, model %s", s.GetVersion(), view.ModeName(s.GetModel().GetMode()))))
 		}
 	}
 	return found, err
@@ -158,7 +159,7 @@ func completeDeviations(ctx context.Context, c *client.Client, args []string, wo
 	resp, err := c.Deviations(ctx, args[0], maxCompletions)
 	for _, d := range resp.GetDeviations() {
 		t := d.GetTransition()
-		if text := showTransition(t.GetFrom(), t.GetAction(), t.GetTo()); strings.HasPrefix(text, word) && d.GetRejection() == nil {
+		if text := view.ShowTransition(t.GetFrom(), t.GetAction(), t.GetTo()); strings.HasPrefix(text, word) && d.GetRejection() == nil {
 			found = append(found, text)
 		}
 	}

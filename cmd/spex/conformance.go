@@ -1,76 +1,12 @@
 package main
 
 import (
-	"cmp"
-	"time"
-
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/cmd/spex/cli"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
-
-// conformanceCell returns a conformance for a column of a table.
-func conformanceCell(c string) cli.Cell {
-	switch c {
-	case client.ConformanceOK:
-		return cli.Cell{Text: c, Style: cli.Good}
-	case client.ConformanceForbidden:
-		return cli.Cell{Text: c, Style: cli.Bad}
-	}
-	return cli.Cell{Text: cmp.Or(c, "unknown"), Style: cli.Warn}
-}
 
 // conformanceMeanings continue the word in the heading of a response.
 var conformanceMeanings = map[string]string{
 	client.ConformanceForbidden: " by the specification",
 	client.ConformanceNew:       ": first time seen; the specification allows it",
 	client.ConformanceUnclear:   ": the model is not enough to tell whether it is allowed",
-}
-
-// outcomeJSON says whether a step was fine.
-type outcomeJSON struct {
-	Conformance string      `json:"conformance"`
-	Explanation string      `json:"explanation"` // why, human-readable; empty for `ok`
-	Origin      *originJSON `json:"origin"`      // null unless an earlier step explains why this one is forbidden
-}
-
-// originJSON is the earlier step of an instance that explains a forbidden one.
-type originJSON struct {
-	Seq        uint64         `json:"seq"`
-	Transition transitionJSON `json:"transition"` // the earlier step
-	Deviates   bool           `json:"deviates"`   // it is a deviation, under which the forbidden step is counted; false if it was accepted
-}
-
-// outcomeMessage is a response to a step, a step of a history, or a report.
-type outcomeMessage interface {
-	GetConformance() string
-	GetExplanation() string
-	GetOrigin() *typesv1.Origin
-}
-
-func outcomeToJSON(m outcomeMessage) outcomeJSON {
-	out := outcomeJSON{Conformance: m.GetConformance(), Explanation: m.GetExplanation()}
-	if o := m.GetOrigin(); o != nil {
-		out.Origin = &originJSON{Seq: o.GetSeq(), Transition: transitionToJSON(o.GetTransition()), Deviates: o.GetDeviates()}
-	}
-	return out
-}
-
-// consequence reports whether the step counts under an earlier deviation.
-func (o outcomeJSON) consequence() bool { return o.Origin != nil && o.Origin.Deviates }
-
-// happened returns when a step happened according to its program, or when the cluster stored it if the program gave no time.
-func happened(event, stored jsonTime) time.Time {
-	if t := time.Time(event); !t.IsZero() {
-		return t
-	}
-	return time.Time(stored)
-}
-
-// showArrival says when the cluster received a step. It is empty if that is about when the step happened.
-func showArrival(event, stored jsonTime) string {
-	if stored.time().Sub(happened(event, stored)).Abs() < time.Minute {
-		return ""
-	}
-	return "the cluster received it at " + cli.ShowSecond(stored.time())
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"
@@ -100,10 +101,10 @@ func listDeviations(ctx context.Context, a *cli.App, c *client.Client, f deviati
 	listed, rules := withinLimit(out, f.limit), ruleDeviations(resp.GetRules(), from)
 	all := append(slices.Clip(listed), rules...)
 	if len(all) == 0 {
-		warnUnknownSpec(ctx, a, c, f.spec)
+		view.WarnUnknownSpec(ctx, a, c, f.spec)
 	}
 	err = a.Emit(all, func(w io.Writer, p cli.Painter) {
-		showVersion := len(all) > 0 && older(all, newestVersions(ctx, c))
+		showVersion := len(all) > 0 && older(all, view.NewestVersions(ctx, c))
 		if len(listed) > 0 || len(overflow)+len(rules) == 0 {
 			drawDeviations(w, p, listed, f.spec == "", showVersion)
 		}
@@ -174,7 +175,7 @@ func noneOpen(deviations []deviationJSON, overflow []*spexv1.DeviationOverflow, 
 
 // takenAfter returns the deviations whose latest step the cluster received at t or later.
 func takenAfter(deviations []deviationJSON, t time.Time) []deviationJSON {
-	return slices.DeleteFunc(deviations, func(d deviationJSON) bool { return d.LastStoredTime.time().Before(t) })
+	return slices.DeleteFunc(deviations, func(d deviationJSON) bool { return d.LastStoredTime.Time().Before(t) })
 }
 
 // older reports whether any deviation is about a version of its specification that is not the newest one.
@@ -187,7 +188,7 @@ func older(deviations []deviationJSON, newest map[string]uint64) bool {
 // allowByName supplies a fact that the oldest servers leave open for a model with gaps: whether the
 // specification has exactly this transition. No other server calls a deviation with this reason unclear.
 func allowByName(ctx context.Context, c *client.Client, deviations []*spexv1.DeviationInfo) {
-	ctx, cancel := context.WithTimeout(ctx, specLookup)
+	ctx, cancel := context.WithTimeout(ctx, view.SpecLookup)
 	defer cancel()
 	type specVersion struct {
 		spec    string
@@ -203,7 +204,9 @@ func allowByName(ctx context.Context, c *client.Client, deviations []*spexv1.Dev
 			s, _, _ := c.GetSpecification(ctx, v.spec, v.version) // without it the deviation stays unclear
 			known[v] = s.GetTransitions()
 		}
-		if slices.ContainsFunc(known[v], func(t *typesv1.Transition) bool { return transitionToJSON(t) == transitionToJSON(d.Transition) }) {
+		if slices.ContainsFunc(known[v], func(t *typesv1.Transition) bool {
+			return view.TransitionToJSON(t) == view.TransitionToJSON(d.Transition)
+		}) {
 			d.Allowed, d.Conformance = true, conformance.Of(conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: true})
 		}
 	}
@@ -217,5 +220,5 @@ func (d deviationJSON) settled() bool {
 
 // recurred reports whether the cluster has stored a step of the deviation after a review rejected it.
 func (d deviationJSON) recurred() bool {
-	return d.Rejection != nil && d.LastStoredTime.time().After(d.Rejection.Time.time())
+	return d.Rejection != nil && d.LastStoredTime.Time().After(d.Rejection.Time.Time())
 }

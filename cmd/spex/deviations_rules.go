@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -64,7 +65,7 @@ func ruleDeviation(info *spexv1.RuleInfo, from time.Time) (d deviationJSON, foun
 		d.Reason, d.Rule.gap = "RULE_OVERDUE", gap.GetFinding().GetExplanation()
 	}
 	d.Transition.Action, d.Explanation = last.GetFinding().GetAction(), last.GetFinding().GetExplanation()
-	d.LastInstance, d.LastTime, d.LastStoredTime = last.GetInstance(), timeJSON(at), timeJSON(at)
+	d.LastInstance, d.LastTime, d.LastStoredTime = last.GetInstance(), view.TimeJSON(at), view.TimeJSON(at)
 	return d, at != nil && !at.AsTime().Before(from)
 }
 
@@ -82,8 +83,8 @@ func drawRuleDeviations(w io.Writer, p cli.Painter, rules []deviationJSON, showS
 	t := newDeviationTable(p, showSpec, showVersion, "RULE", "VIOLATED", "UNCHECKED", "PASSED")
 	t.Right[1], t.Right[2] = true, true
 	for _, d := range rules {
-		d.addRow(t, showSpec, showVersion, d.Rule.Name, countCell(d.Count, cli.Bad), countCell(d.Rule.Unchecked, cli.Warn), d.Rule.Passed)
-		addNotes(t, d.Explanation, d.Rule.gap)
+		d.addRow(t, showSpec, showVersion, d.Rule.Name, view.CountCell(d.Count, cli.Bad), view.CountCell(d.Rule.Unchecked, cli.Warn), d.Rule.Passed)
+		view.AddNotes(t, d.Explanation, d.Rule.gap)
 		if n := d.Rule.Withdrawn; n > 0 {
 			t.Note("not counted: " + cli.Plural(n, "withdrawn finding"))
 		}

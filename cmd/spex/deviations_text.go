@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/conformance"
 )
 
@@ -30,7 +31,7 @@ func drawDeviations(w io.Writer, p cli.Painter, deviations []deviationJSON, show
 	})
 	for i, d := range deviations {
 		if i == 0 || d.Conformance != deviations[i-1].Conformance {
-			name := conformanceCell(d.Conformance)
+			name := view.ConformanceCell(d.Conformance)
 			t.Section(cli.Sprintf("%s: %s", p.Paint(name.Style, name.Text), cmp.Or(deviationTitles[d.Conformance], "other steps")))
 		}
 		d.draw(t, showSpec, showVersion)
@@ -58,12 +59,12 @@ func (d deviationJSON) addRow(t *cli.Table, showSpec, showVersion bool, row ...a
 	if showVersion {
 		row = append(row, d.SpecVersion)
 	}
-	t.Row(append(row, cli.ShowSecond(happened(d.LastEventTime, d.LastTime)))...)
+	t.Row(append(row, cli.ShowSecond(view.Happened(d.LastEventTime, d.LastTime)))...)
 }
 
 // draw adds the row of a deviation, with the reason and the instances that took the step below it.
 func (d deviationJSON) draw(t *cli.Table, showSpec, showVersion bool) {
-	d.addRow(t, showSpec, showVersion, d.Transition.show(), d.Count)
+	d.addRow(t, showSpec, showVersion, d.Transition.Show(), d.Count)
 	if d.Explanation != "" {
 		t.Note(d.Explanation)
 	}
@@ -74,17 +75,17 @@ func (d deviationJSON) draw(t *cli.Table, showSpec, showVersion bool) {
 		t.Note(d.Consequences.String())
 	}
 	if d.Count > 1 && d.FirstInstance != d.LastInstance {
-		t.Note(fmt.Sprintf("first by %s at %s, last by %s", d.FirstInstance, cli.ShowSecond(happened(d.FirstEventTime, d.FirstTime)), d.LastInstance))
+		t.Note(fmt.Sprintf("first by %s at %s, last by %s", d.FirstInstance, cli.ShowSecond(view.Happened(d.FirstEventTime, d.FirstTime)), d.LastInstance))
 	} else {
 		t.Note("by " + d.LastInstance)
 	}
-	if text := showArrival(d.LastEventTime, d.LastTime); text != "" {
+	if text := view.ShowArrival(d.LastEventTime, d.LastTime); text != "" {
 		t.Note(text)
 	}
 	if r := d.Rejection; r != nil {
 		t.Note(fmt.Sprintf("rejected by %s: %s", r.Owner, r.Reason))
 	}
 	if d.recurred() {
-		t.Note("it has happened again since that review, last received at " + cli.ShowSecond(d.LastStoredTime.time()))
+		t.Note("it has happened again since that review, last received at " + cli.ShowSecond(d.LastStoredTime.Time()))
 	}
 }

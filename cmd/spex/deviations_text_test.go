@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	oldserver "github.com/spexio/spex/internal/conformance/fill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -15,15 +16,15 @@ import (
 // one with a step that is longer itself.
 func TestDeviationsFitATerminal(t *testing.T) {
 	long := strings.Repeat("a_state_with_a_long_name_", 4)
-	at := jsonTime(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))
+	at := view.JSONTime(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))
 	list := []deviationJSON{
-		{Spec: "order", Transition: transitionJSON{From: "注文済み", Action: "支払う", To: "支払い済み"}, Conformance: "forbidden", Count: 12, FirstInstance: "o-1", FirstTime: at, LastInstance: "o-2", LastTime: at,
+		{Spec: "order", Transition: view.TransitionJSON{From: "注文済み", Action: "支払う", To: "支払い済み"}, Conformance: "forbidden", Count: 12, FirstInstance: "o-1", FirstTime: at, LastInstance: "o-2", LastTime: at,
 			Explanation: `Action "支払う" from state "注文済み" to "支払い済み" is not allowed: in that state specification "order" allows only "refund" and "ship".`},
-		{Spec: "order", Transition: transitionJSON{From: long, Action: "go", To: "b"}, Conformance: "forbidden", Count: 1, LastInstance: "o-3"},
-		{Spec: "order", Transition: transitionJSON{From: "a\nforged row", Action: "b\x1b[31m", To: "c"}, Conformance: "new", Count: 1, LastInstance: "o-4"},
+		{Spec: "order", Transition: view.TransitionJSON{From: long, Action: "go", To: "b"}, Conformance: "forbidden", Count: 1, LastInstance: "o-3"},
+		{Spec: "order", Transition: view.TransitionJSON{From: "a\nforged row", Action: "b\x1b[31m", To: "c"}, Conformance: "new", Count: 1, LastInstance: "o-4"},
 	}
-	late := deviationJSON{Spec: "order", Transition: transitionJSON{From: "a", Action: "late", To: "b"}, Conformance: "forbidden", Count: 1, LastInstance: "o-5", LastTime: at,
-		LastEventTime: jsonTime(time.Date(2026, 1, 1, 20, 30, 0, 0, time.UTC))}
+	late := deviationJSON{Spec: "order", Transition: view.TransitionJSON{From: "a", Action: "late", To: "b"}, Conformance: "forbidden", Count: 1, LastInstance: "o-5", LastTime: at,
+		LastEventTime: view.JSONTime(time.Date(2026, 1, 1, 20, 30, 0, 0, time.UTC))}
 	list = append(list, late)
 	var b strings.Builder
 	drawDeviations(&b, cli.Painter{Width: 80}, list, true, true)
@@ -55,7 +56,7 @@ func TestDeviationsShowTheJointJudgement(t *testing.T) {
 	if drawDeviations(&b, cli.Painter{}, []deviationJSON{deviationToJSON(d)}, true, false); !strings.Contains(b.String(), "not with a, b.") {
 		t.Error(b.String())
 	}
-	if j := jointToJSON(joint); len(j.With) != 1 || j.Verdict != "deviation_not_equivalent" {
+	if j := view.JointToJSON(joint); len(j.With) != 1 || j.Verdict != "deviation_not_equivalent" {
 		t.Errorf("%+v", j)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/model"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -185,7 +186,7 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 		drawNoStep(w, p, r)
 		return
 	}
-	c := conformanceCell(r.Conformance)
+	c := view.ConformanceCell(r.Conformance)
 	if c.Text += conformanceMeanings[r.Conformance]; len(r.UncheckedRules) > 0 && r.Conformance == client.ConformanceOK {
 		c = cli.Cell{Text: c.Text + ", with " + cli.Plural(len(r.UncheckedRules), "unchecked rule"), Style: cli.Warn}
 	}
@@ -227,13 +228,3 @@ func parsePairs(flag string, args []string) (map[string]string, error) {
 	}
 	return meta, nil
 }
-
-// showTransition writes a step for people; an initialisation has no source.
-func showTransition(from, action, to string) string {
-	if from == "" {
-		return fmt.Sprintf("begin in %s", to)
-	}
-	return fmt.Sprintf("%s --[%s]-> %s", from, action, to)
-}
-
-func (t transitionJSON) show() string { return showTransition(t.From, t.Action, t.To) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -58,7 +59,7 @@ With --where, the command reads the instances that match, as 'spex instance list
 					out.Unevaluated = unevaluated.Count
 				}
 				if out.Instances == 0 {
-					warnUnknownSpec(cmd.Context(), a, c, filter.Spec)
+					view.WarnUnknownSpec(cmd.Context(), a, c, filter.Spec)
 				}
 				if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawInstanceCounts(w, p, out, partial != nil) }); err != nil {
 					return err

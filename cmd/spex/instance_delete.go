@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
 func newInstanceDeleteCommand(a *cli.App) *cobra.Command {
@@ -110,7 +111,7 @@ func deleteMatching(ctx context.Context, a *cli.App, c *client.Client, filter cl
 		out.Unevaluated = unevaluated.Count
 	}
 	if out.Matched == 0 {
-		warnUnknownSpec(ctx, a, c, filter.Spec)
+		view.WarnUnknownSpec(ctx, a, c, filter.Spec)
 	}
 	if failed := a.Emit(out, func(w io.Writer, _ cli.Painter) { drawDeletedMatching(w, out) }); failed != nil {
 		return failed

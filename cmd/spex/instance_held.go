@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -15,10 +16,10 @@ func heldStepToJSON(h *spexv1.HeldStep) heldStepJSON {
 		Action:    h.GetAction(),
 		State:     h.GetToState(),
 		WaitsFor:  append([]string{}, h.GetWaitsFor()...),
-		Time:      timeJSON(h.GetTime()),
-		EventTime: timeJSON(h.GetEventTime()),
-		Until:     timeJSON(h.GetUntil()),
-		Data:      dataJSON(h.GetData()),
+		Time:      view.TimeJSON(h.GetTime()),
+		EventTime: view.TimeJSON(h.GetEventTime()),
+		Until:     view.TimeJSON(h.GetUntil()),
+		Data:      view.DataJSON(h.GetData()),
 	}
 }
 
@@ -34,7 +35,7 @@ func heldStepsToJSON(steps []*spexv1.HeldStep) []heldStepJSON {
 func drawHeldStep(w io.Writer, p cli.Painter, r stepResultJSON) {
 	cli.Printf(w, "%s  %s\n", p.Paint(cli.Header, r.ID), p.Paint(cli.Warn, r.Conformance+": held"))
 	var l cli.Pairs
-	l.Add("  step", showUnapplied(r.Held.Action, r.Held.State))
+	l.Add("  step", view.ShowUnapplied(r.Held.Action, r.Held.State))
 	l.Add("  waits for", strings.Join(r.Held.WaitsFor, ", "))
 	l.Add("  until", time.Time(r.Held.Until))
 	l.Add("  why", r.Explanation)
@@ -52,37 +53,29 @@ func drawHeldSteps(w io.Writer, p cli.Painter, steps []heldStepJSON) {
 	cli.Printf(w, "\nThese steps wait for others that they follow from:\n")
 	t := cli.NewTable("REQUEST", "SINCE", "STEP", "WAITS FOR", "UNTIL")
 	for _, h := range steps {
-		t.Row(h.RequestID, time.Time(h.Time), showUnapplied(h.Action, h.State), strings.Join(h.WaitsFor, ", "), time.Time(h.Until))
-		addNotes(t, showData(h.Data))
+		t.Row(h.RequestID, time.Time(h.Time), view.ShowUnapplied(h.Action, h.State), strings.Join(h.WaitsFor, ", "), time.Time(h.Until))
+		view.AddNotes(t, view.ShowData(h.Data))
 	}
 	t.Write(w, p)
 }
 
-// showUnapplied writes a held or lost step, which may name no action or no state.
-func showUnapplied(action, state string) string {
-	if state == "" {
-		return action
-	}
-	return strings.TrimSpace(action + " to " + state)
-}
-
 // lostStepJSON is a held step that could not be applied.
 type lostStepJSON struct {
-	RequestID   string   `json:"request_id"` // the request id of the step
-	Action      string   `json:"action"`
-	State       string   `json:"state"` // the state that it named, or empty
-	Time        jsonTime `json:"time"`  // when it arrived
-	EventTime   jsonTime `json:"event_time"`
-	LostTime    jsonTime `json:"lost_time"` // when it was lost
-	Reason      string   `json:"reason"`    // a [reason of a loss](#values-that-many-commands-use)
-	Explanation string   `json:"explanation"`
+	RequestID   string        `json:"request_id"` // the request id of the step
+	Action      string        `json:"action"`
+	State       string        `json:"state"` // the state that it named, or empty
+	Time        view.JSONTime `json:"time"`  // when it arrived
+	EventTime   view.JSONTime `json:"event_time"`
+	LostTime    view.JSONTime `json:"lost_time"` // when it was lost
+	Reason      string        `json:"reason"`    // a [reason of a loss](#values-that-many-commands-use)
+	Explanation string        `json:"explanation"`
 }
 
 func lostStepToJSON(l *spexv1.LostStep) lostStepJSON {
 	return lostStepJSON{
 		RequestID: l.GetRequestId(), Action: l.GetAction(), State: l.GetToState(),
-		Time: timeJSON(l.GetTime()), EventTime: timeJSON(l.GetEventTime()), LostTime: timeJSON(l.GetLostTime()),
-		Reason: enumName(l.GetReason().String(), "LOSS_REASON_"), Explanation: l.GetExplanation(),
+		Time: view.TimeJSON(l.GetTime()), EventTime: view.TimeJSON(l.GetEventTime()), LostTime: view.TimeJSON(l.GetLostTime()),
+		Reason: view.EnumName(l.GetReason().String(), "LOSS_REASON_"), Explanation: l.GetExplanation(),
 	}
 }
 
@@ -94,7 +87,7 @@ func drawLostSteps(w io.Writer, p cli.Painter, steps []lostStepJSON) {
 	cli.Printf(w, "\nThese steps are lost, and are not in the history:\n")
 	t := cli.NewTable("REQUEST", "TIME", "STEP")
 	for _, l := range steps {
-		t.Row(l.RequestID, happened(l.EventTime, l.Time), showUnapplied(l.Action, l.State))
+		t.Row(l.RequestID, view.Happened(l.EventTime, l.Time), view.ShowUnapplied(l.Action, l.State))
 		t.Note(l.Explanation)
 	}
 	t.Write(w, p)

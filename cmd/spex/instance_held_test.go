@@ -3,11 +3,13 @@ package main
 import (
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
 // TestNoteOfHeldSteps: for steps that wait only for each other, the note names no missing request.
 func TestNoteOfHeldSteps(t *testing.T) {
-	since := jsonTime(time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC))
+	since := view.JSONTime(time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC))
 	for _, tt := range []struct {
 		instance instanceJSON
 		want     string

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -89,7 +90,7 @@ func listInstances(ctx context.Context, a *cli.App, c *client.Client, filter cli
 	}
 	out.hideProgress()
 	if out.n == 0 {
-		warnUnknownSpec(ctx, a, c, filter.Spec)
+		view.WarnUnknownSpec(ctx, a, c, filter.Spec)
 	}
 	if err := out.end(partial != nil); err != nil {
 		return err
@@ -159,7 +160,7 @@ func (l *instanceList) add(i instanceJSON) error {
 	if l.json != nil {
 		return l.json.Add(i)
 	}
-	l.table.Row(i.ID, i.Spec, i.State, i.Seq, cli.ShowSecond(l.at(i)), conformanceCell(i.Conformance), instanceNote(i))
+	l.table.Row(i.ID, i.Spec, i.State, i.Seq, cli.ShowSecond(l.at(i)), view.ConformanceCell(i.Conformance), instanceNote(i))
 	if l.n%instancePage > 0 {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -129,14 +130,14 @@ func effectName(e client.Effect) string {
 	if e == client.EffectStep {
 		return "step"
 	}
-	return enumName(e.String(), "EFFECT_")
+	return view.EnumName(e.String(), "EFFECT_")
 }
 
 func stepKindName(k typesv1.StepKind) string {
 	if k == typesv1.StepKind_STEP_KIND_UNSPECIFIED {
 		return "reported"
 	}
-	return enumName(k.String(), "STEP_KIND_")
+	return view.EnumName(k.String(), "STEP_KIND_")
 }
 
 // showAction writes the action of a step of a kind for people.
@@ -162,9 +163,9 @@ func (r stepResultJSON) showStep() string {
 	case r.Kind == "adopted":
 		return "adopted in " + r.State
 	case r.Kind == "reported":
-		return showTransition(r.FromState, r.Action, r.State)
+		return view.ShowTransition(r.FromState, r.Action, r.State)
 	case r.Kind == "inferred" && r.Action != spec.Unknown:
-		return showTransition(r.FromState, r.Action, r.State) + " (action inferred)"
+		return view.ShowTransition(r.FromState, r.Action, r.State) + " (action inferred)"
 	}
 	return fmt.Sprintf("%s -> %s %s", r.FromState, r.State, showAction(r.Action, r.Kind))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
 func newInstanceGetCommand(a *cli.App) *cobra.Command {
@@ -129,7 +130,7 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 	l.Add("spec", fmt.Sprintf("%s version %d", i.Spec, i.SpecVersion))
 	l.Add("state", i.State)
 	l.Add("steps", i.Seq)
-	l.Add("conformance", conformanceCell(i.Conformance))
+	l.Add("conformance", view.ConformanceCell(i.Conformance))
 	i.eachRuleOutcome(func(outcome string, rules cli.Cell) { l.Add(outcome, rules) })
 	for _, e := range i.Expected {
 		l.Add("expects", e.cell())
@@ -168,8 +169,8 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 
 	t := cli.NewTable("SEQ", "TIME", "ACTION", "STATE", "CONFORMANCE")
 	for _, s := range i.History {
-		t.Row(s.Seq, happened(s.EventTime, s.Time), showAction(s.Action, s.Kind), s.State, conformanceCell(s.Conformance))
-		addNotes(t, s.notes()...)
+		t.Row(s.Seq, view.Happened(s.EventTime, s.Time), showAction(s.Action, s.Kind), s.State, view.ConformanceCell(s.Conformance))
+		view.AddNotes(t, s.notes()...)
 	}
 	t.Write(w, p)
 	drawHeldSteps(w, p, i.HeldSteps)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	oldserver "github.com/spexio/spex/internal/conformance/fill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -24,7 +25,7 @@ func TestRunViolationsAreShown(t *testing.T) {
 	if drawInstance(&b, cli.Painter{}, instanceHistoryJSON{instanceJSON: instanceToJSON(instance)}, 0); !strings.Contains(b.String(), "conformance  forbidden") {
 		t.Error(b.String())
 	}
-	if j := runViolationToJSON(v); j.Kind != "FORBIDDEN" {
+	if j := view.RunViolationToJSON(v); j.Kind != "FORBIDDEN" {
 		t.Errorf("%+v", j)
 	}
 }

@@ -1,59 +1,9 @@
 package main
 
 import (
-	"time"
-
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/look"
 )
-
-// This file defines the JSON of the command line. TestJSONReference generates docs/json.md from these
-// structs: the comment after a field is its meaning there. Unknown values are null, lists are never
-// null, times are RFC 3339 in UTC.
-
-// jsonTime is a point in time: RFC 3339 with up to nine decimals, in UTC; null when there is none.
-type jsonTime time.Time
-
-// MarshalJSON implements json.Marshaler.
-func (t jsonTime) MarshalJSON() ([]byte, error) {
-	tm := time.Time(t)
-	if tm.IsZero() {
-		return []byte("null"), nil
-	}
-	return []byte(`"` + tm.UTC().Format(time.RFC3339Nano) + `"`), nil
-}
-
-func (t jsonTime) time() time.Time { return time.Time(t) }
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (t *jsonTime) UnmarshalJSON(data []byte) error {
-	var tm time.Time
-	if err := tm.UnmarshalJSON(data); err != nil {
-		return err
-	}
-	*t = jsonTime(tm)
-	return nil
-}
-
-// transitionJSON is one element of a transition relation.
-type transitionJSON struct {
-	From   string `json:"from"`
-	Action string `json:"action"`
-	To     string `json:"to"`
-}
-
-// judgementJSON has the reasons behind the verdict about a step.
-type judgementJSON struct {
-	Verdict            string  `json:"verdict"`
-	Reason             string  `json:"reason"` // a stable code, such as `ACTION_NOT_IN_SPEC`
-	Explanation        string  `json:"explanation"`
-	WithPending        *string `json:"with_pending"`        // the verdict if the unreviewed deviations join the model too; null without any
-	BaselineEquivalent bool    `json:"baseline_equivalent"` // the model without the step was equivalent to its specification
-	SpecVersion        uint64  `json:"spec_version"`
-	ModelVersion       uint64  `json:"model_version"`
-	PendingVersion     uint64  `json:"pending_version"`
-	Rule               string  `json:"rule"`  // the argument that decided the verdict, such as `E2` or `L`; all are exact
-	Grade              *string `json:"grade"` // the grade of the model with the step; null unless it has one initialisation
-}
 
 // stepResultJSON is the answer of instance init, instance transition and instance adopt.
 type stepResultJSON struct {
@@ -66,38 +16,38 @@ type stepResultJSON struct {
 	State       string `json:"state"`  // the state after the step
 	Effect      string `json:"effect"` // an [effect](#values-that-many-commands-use)
 	Kind        string `json:"kind"`   // a [kind of step](#values-that-many-commands-use)
-	outcomeJSON
-	Verdict   string         `json:"verdict"`
-	Judgement *judgementJSON `json:"judgement"`
-	Rejected  bool           `json:"rejected"` // the error policy rejects the step; it is stored, and the exit status is 1
-	Duplicate bool           `json:"duplicate"`
-	OffModel  bool           `json:"off_model"`
+	view.OutcomeJSON
+	Verdict   string              `json:"verdict"`
+	Judgement *view.JudgementJSON `json:"judgement"`
+	Rejected  bool                `json:"rejected"` // the error policy rejects the step; it is stored, and the exit status is 1
+	Duplicate bool                `json:"duplicate"`
+	OffModel  bool                `json:"off_model"`
 	// RunViolation is null unless the steps of the instance prove a violation of the specification. The
 	// proof does not depend on the model.
-	RunViolation *runViolationJSON `json:"run_violation"`
-	Spec         string            `json:"spec"`
-	SpecVersion  uint64            `json:"spec_version"`
-	ModelVersion uint64            `json:"model_version"`
-	Shard        uint32            `json:"shard"`
-	Index        uint64            `json:"index"` // the position of the step in the log of the shard
+	RunViolation *view.RunViolationJSON `json:"run_violation"`
+	Spec         string                 `json:"spec"`
+	SpecVersion  uint64                 `json:"spec_version"`
+	ModelVersion uint64                 `json:"model_version"`
+	Shard        uint32                 `json:"shard"`
+	Index        uint64                 `json:"index"` // the position of the step in the log of the shard
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed bool          `json:"allowed"`
 	Held    *heldStepJSON `json:"held"` // null unless the step waits for others, and has no `seq` yet
 
-	BrokenRules    []string          `json:"broken_rules"`    // the rules that the step broke
-	UncheckedRules []string          `json:"unchecked_rules"` // those that could not be checked
-	Findings       []ruleFindingJSON `json:"findings"`        // the details of both
+	BrokenRules    []string               `json:"broken_rules"`    // the rules that the step broke
+	UncheckedRules []string               `json:"unchecked_rules"` // those that could not be checked
+	Findings       []view.RuleFindingJSON `json:"findings"`        // the details of both
 }
 
 // heldStepJSON is a step that is stored and waits for the steps that it follows from.
 type heldStepJSON struct {
-	RequestID string   `json:"request_id"` // the request id of the step
-	Action    string   `json:"action"`
-	State     string   `json:"state"`     // the state after it; empty if the specification determines it
-	WaitsFor  []string `json:"waits_for"` // the missing request ids that it follows from
-	Time      jsonTime `json:"time"`      // since when it waits
-	EventTime jsonTime `json:"event_time"`
-	Until     jsonTime `json:"until"` // when it is applied without them
+	RequestID string        `json:"request_id"` // the request id of the step
+	Action    string        `json:"action"`
+	State     string        `json:"state"`     // the state after it; empty if the specification determines it
+	WaitsFor  []string      `json:"waits_for"` // the missing request ids that it follows from
+	Time      view.JSONTime `json:"time"`      // since when it waits
+	EventTime view.JSONTime `json:"event_time"`
+	Until     view.JSONTime `json:"until"` // when it is applied without them
 
 	Data map[string]string `json:"data"` // the data of the step
 }
@@ -114,21 +64,21 @@ type instanceJSON struct {
 	Seq         uint64            `json:"seq"`         // the sequence number of its last step
 	Meta        map[string]string `json:"meta"`        // the metadata that it began with
 	Adopted     bool              `json:"adopted"`     // it was first seen in the middle of its life
-	CreatedAt   jsonTime          `json:"created_at"`  // the time of its first step
-	UpdatedAt   jsonTime          `json:"updated_at"`  // the time of its last step
+	CreatedAt   view.JSONTime     `json:"created_at"`  // the time of its first step
+	UpdatedAt   view.JSONTime     `json:"updated_at"`  // the time of its last step
 	OffModel    bool              `json:"off_model"`
 	// RunViolation is null unless the steps of the instance prove a violation of the specification. The
 	// proof does not depend on the model.
-	RunViolation *runViolationJSON `json:"run_violation"`
-	Awaiting     uint32            `json:"awaiting"`
-	Deadline     jsonTime          `json:"deadline"`   // when the next step is due; null if the instance may stay in its state
-	TimedOut     bool              `json:"timed_out"`  // the deadline has passed, and was reported
-	PruneAt      jsonTime          `json:"prune_at"`   // when it will be removed; null if not in its present state
-	Held         uint32            `json:"held"`       // steps that wait for others
-	HeldSince    jsonTime          `json:"held_since"` // since when the first of them waits
-	WaitsFor     []string          `json:"waits_for"`  // the request ids that they miss
-	Lost         uint32            `json:"lost"`       // held steps that could not be applied, up to 100
-	Shard        uint32            `json:"shard"`
+	RunViolation *view.RunViolationJSON `json:"run_violation"`
+	Awaiting     uint32                 `json:"awaiting"`
+	Deadline     view.JSONTime          `json:"deadline"`   // when the next step is due; null if the instance may stay in its state
+	TimedOut     bool                   `json:"timed_out"`  // the deadline has passed, and was reported
+	PruneAt      view.JSONTime          `json:"prune_at"`   // when it will be removed; null if not in its present state
+	Held         uint32                 `json:"held"`       // steps that wait for others
+	HeldSince    view.JSONTime          `json:"held_since"` // since when the first of them waits
+	WaitsFor     []string               `json:"waits_for"`  // the request ids that they miss
+	Lost         uint32                 `json:"lost"`       // held steps that could not be applied, up to 100
+	Shard        uint32                 `json:"shard"`
 
 	BrokenRules    []string          `json:"broken_rules"`    // the rules that its steps broke
 	OverdueRules   []string          `json:"overdue_rules"`   // those whose deadline it missed
@@ -138,23 +88,23 @@ type instanceJSON struct {
 
 // stepJSON is one entry of a history.
 type stepJSON struct {
-	Seq       uint64   `json:"seq"`
-	FromState string   `json:"from_state"`
-	Action    string   `json:"action"`
-	State     string   `json:"state"` // the state after the step
-	Kind      string   `json:"kind"`  // a [kind of step](#values-that-many-commands-use)
-	Time      jsonTime `json:"time"`  // when the step was stored
-	EventTime jsonTime `json:"event_time"`
-	outcomeJSON
-	TimedOut     bool              `json:"timed_out"` // the next step did not come in time
-	Verdict      string            `json:"verdict"`
-	Judgement    *judgementJSON    `json:"judgement"`
-	RunViolation *runViolationJSON `json:"run_violation"` // only for the step that proves the violation
+	Seq       uint64        `json:"seq"`
+	FromState string        `json:"from_state"`
+	Action    string        `json:"action"`
+	State     string        `json:"state"` // the state after the step
+	Kind      string        `json:"kind"`  // a [kind of step](#values-that-many-commands-use)
+	Time      view.JSONTime `json:"time"`  // when the step was stored
+	EventTime view.JSONTime `json:"event_time"`
+	view.OutcomeJSON
+	TimedOut     bool                   `json:"timed_out"` // the next step did not come in time
+	Verdict      string                 `json:"verdict"`
+	Judgement    *view.JudgementJSON    `json:"judgement"`
+	RunViolation *view.RunViolationJSON `json:"run_violation"` // only for the step that proves the violation
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed bool `json:"allowed"`
 
-	Data     map[string]string `json:"data"`     // the data of the step
-	Findings []ruleFindingJSON `json:"findings"` // what rules found at the step, and the deadlines that it opened and that passed
+	Data     map[string]string      `json:"data"`     // the data of the step
+	Findings []view.RuleFindingJSON `json:"findings"` // what rules found at the step, and the deadlines that it opened and that passed
 }
 
 // readJSON states how fresh an answer is.
@@ -201,25 +151,25 @@ type deletedMatchingJSON struct {
 
 // specAppliedJSON is one element of the answer of spec apply.
 type specAppliedJSON struct {
-	File            string           `json:"file"`
-	Name            string           `json:"name"`       // the name of the specification
-	Version         uint64           `json:"version"`    // the version that new instances get, from 1
-	Changed         bool             `json:"changed"`    // this call created that version, or restored it
-	ModelMode       string           `json:"model_mode"` // the mode of its model
-	CatalogIndex    uint64           `json:"catalog_index"`
-	FirstModel      string           `json:"first_model"`      // `specification` or `learned`; `unspecified` from an old server
-	Restored        bool             `json:"restored"`         // an earlier, identical version is in use again, with its model
-	PreviousVersion uint64           `json:"previous_version"` // the version that new instances got before, or 0
-	Added           []transitionJSON `json:"added"`            // transitions that the previous version lacked, up to 100
-	Removed         []transitionJSON `json:"removed"`          // transitions that only it had, up to 100
-	AddedCount      uint32           `json:"added_count"`      // the number of all added ones
-	RemovedCount    uint32           `json:"removed_count"`    // the number of all removed ones
-	TakenOver       uint32           `json:"taken_over"`       // transitions that the model adopted from that of the previous version
+	File            string                `json:"file"`
+	Name            string                `json:"name"`       // the name of the specification
+	Version         uint64                `json:"version"`    // the version that new instances get, from 1
+	Changed         bool                  `json:"changed"`    // this call created that version, or restored it
+	ModelMode       string                `json:"model_mode"` // the mode of its model
+	CatalogIndex    uint64                `json:"catalog_index"`
+	FirstModel      string                `json:"first_model"`      // `specification` or `learned`; `unspecified` from an old server
+	Restored        bool                  `json:"restored"`         // an earlier, identical version is in use again, with its model
+	PreviousVersion uint64                `json:"previous_version"` // the version that new instances got before, or 0
+	Added           []view.TransitionJSON `json:"added"`            // transitions that the previous version lacked, up to 100
+	Removed         []view.TransitionJSON `json:"removed"`          // transitions that only it had, up to 100
+	AddedCount      uint32                `json:"added_count"`      // the number of all added ones
+	RemovedCount    uint32                `json:"removed_count"`    // the number of all removed ones
+	TakenOver       uint32                `json:"taken_over"`       // transitions that the model adopted from that of the previous version
 
-	AcceptancesKept         []transitionJSON `json:"acceptances_kept"`          // accepted transitions of the previous version that stay accepted, up to 100
-	AcceptancesDropped      []transitionJSON `json:"acceptances_dropped"`       // those that are neither accepted nor specified now, up to 100
-	AcceptancesKeptCount    uint32           `json:"acceptances_kept_count"`    // the number of all kept ones
-	AcceptancesDroppedCount uint32           `json:"acceptances_dropped_count"` // the number of all dropped ones
+	AcceptancesKept         []view.TransitionJSON `json:"acceptances_kept"`          // accepted transitions of the previous version that stay accepted, up to 100
+	AcceptancesDropped      []view.TransitionJSON `json:"acceptances_dropped"`       // those that are neither accepted nor specified now, up to 100
+	AcceptancesKeptCount    uint32                `json:"acceptances_kept_count"`    // the number of all kept ones
+	AcceptancesDroppedCount uint32                `json:"acceptances_dropped_count"` // the number of all dropped ones
 
 	Warnings []string `json:"warnings,omitempty"` // the warnings of `spec lint`, human-readable; absent without any
 	Changes  []string `json:"changes,omitempty"`  // the rules, fields and timeouts that differ from the previous version, human-readable; absent without any
@@ -229,31 +179,31 @@ type specAppliedJSON struct {
 
 // specJSON is a specification, as in spec get.
 type specJSON struct {
-	Name              string           `json:"name"`                       // the name of the specification
-	Version           uint64           `json:"version"`                    // 0 if it was not applied
-	InitialState      string           `json:"initial_state"`              // where instances begin; empty only without transitions
-	States            []string         `json:"states"`                     // in the order of their declaration
-	TerminalStates    []string         `json:"terminal_states"`            // those without outgoing transitions
-	Transitions       []transitionJSON `json:"transitions"`                // in the order of their declaration
-	TransitionTimeout *string          `json:"transition_timeout"`         // a duration; null means never
-	TimeoutInTerminal bool             `json:"timeout_in_terminal_states"` // instances time out in terminal states too
-	PruneTimeout      *string          `json:"prune_timeout"`              // a duration; null means never
-	PrunableStates    prunableJSON     `json:"prunable_states"`            // where instances are pruned
-	OnMissingModel    string           `json:"on_missing_model"`           // `learn` or `reject`
-	OnError           errorPolicyJSON  `json:"on_error"`                   // the error policy
-	HistoryLimit      uint32           `json:"history_limit"`              // steps that are kept for each instance
-	Model             string           `json:"model"`                      // what the model begins with: `specification` or `learned`
-	CauseTimeout      *string          `json:"cause_timeout,omitempty"`    // a duration; absent for the default
-	Parts             []partJSON       `json:"parts,omitempty"`            // only for a specification in parts
-	Description       string           `json:"description,omitempty"`      // absent without one
+	Name              string                `json:"name"`                       // the name of the specification
+	Version           uint64                `json:"version"`                    // 0 if it was not applied
+	InitialState      string                `json:"initial_state"`              // where instances begin; empty only without transitions
+	States            []string              `json:"states"`                     // in the order of their declaration
+	TerminalStates    []string              `json:"terminal_states"`            // those without outgoing transitions
+	Transitions       []view.TransitionJSON `json:"transitions"`                // in the order of their declaration
+	TransitionTimeout *string               `json:"transition_timeout"`         // a duration; null means never
+	TimeoutInTerminal bool                  `json:"timeout_in_terminal_states"` // instances time out in terminal states too
+	PruneTimeout      *string               `json:"prune_timeout"`              // a duration; null means never
+	PrunableStates    prunableJSON          `json:"prunable_states"`            // where instances are pruned
+	OnMissingModel    string                `json:"on_missing_model"`           // `learn` or `reject`
+	OnError           errorPolicyJSON       `json:"on_error"`                   // the error policy
+	HistoryLimit      uint32                `json:"history_limit"`              // steps that are kept for each instance
+	Model             string                `json:"model"`                      // what the model begins with: `specification` or `learned`
+	CauseTimeout      *string               `json:"cause_timeout,omitempty"`    // a duration; absent for the default
+	Parts             []partJSON            `json:"parts,omitempty"`            // only for a specification in parts
+	Description       string                `json:"description,omitempty"`      // absent without one
 	specRulesJSON
 }
 
 // partJSON is one of the parts of a specification, which run concurrently.
 type partJSON struct {
-	Name         string           `json:"name"`          // the name of the part
-	InitialState string           `json:"initial_state"` // where it begins
-	Transitions  []transitionJSON `json:"transitions"`   // its transitions
+	Name         string                `json:"name"`          // the name of the part
+	InitialState string                `json:"initial_state"` // where it begins
+	Transitions  []view.TransitionJSON `json:"transitions"`   // its transitions
 }
 
 // prunableJSON selects the states in which instances may be pruned: states is
@@ -274,12 +224,12 @@ type errorPolicyJSON struct {
 
 // specInfoJSON is one element of the answer of spec list.
 type specInfoJSON struct {
-	Name        string     `json:"name"`        // the name of the specification
-	Version     uint64     `json:"version"`     // its version
-	States      uint32     `json:"states"`      // the number of states
-	Transitions uint32     `json:"transitions"` // the number of transitions
-	AppliedAt   jsonTime   `json:"applied_at"`  // the time of the newest version
-	Model       *modelJSON `json:"model"`       // its model
+	Name        string          `json:"name"`        // the name of the specification
+	Version     uint64          `json:"version"`     // its version
+	States      uint32          `json:"states"`      // the number of states
+	Transitions uint32          `json:"transitions"` // the number of transitions
+	AppliedAt   view.JSONTime   `json:"applied_at"`  // the time of the newest version
+	Model       *view.ModelJSON `json:"model"`       // its model
 }
 
 // specDeletedJSON is the answer of spec delete.
@@ -307,47 +257,33 @@ type findingJSON struct {
 	Hint     string `json:"hint"`     // what to do; may be empty
 }
 
-// modelJSON describes an implementation model.
-type modelJSON struct {
-	Spec               string `json:"spec"`
-	SpecVersion        uint64 `json:"spec_version"`
-	Mode               string `json:"mode"`
-	Version            uint64 `json:"version"` // grows with every change of the model
-	ModeRevision       uint64 `json:"mode_revision"`
-	Transitions        uint32 `json:"transitions"`         // the number of transitions, with the initialisation
-	Deviations         uint32 `json:"deviations"`          // distinct deviations that no one has reviewed
-	AcknowledgedShards uint32 `json:"acknowledged_shards"` // shards that have handed over (while sealing), or use the model (once sealed)
-	Shards             uint32 `json:"shards"`              // the number of all shards
-	Equivalent         *bool  `json:"equivalent"`          // it is branching bisimilar to its specification; null if not computed
-}
-
 // modelContentJSON is the answer of model get.
 type modelContentJSON struct {
-	modelJSON
-	Relation []activityJSON `json:"relation"` // the transitions of the model, sorted
-	Coverage *coverageJSON  `json:"coverage"` // what was seen of the specification; null from a server that does not count
-	Warnings []string       `json:"warnings"`
+	view.ModelJSON
+	Relation []activityJSON     `json:"relation"` // the transitions of the model, sorted
+	Coverage *view.CoverageJSON `json:"coverage"` // what was seen of the specification; null from a server that does not count
+	Warnings []string           `json:"warnings"`
 }
 
 // modelSealedJSON is the result of model seal.
 type modelSealedJSON struct {
-	modelJSON
+	view.ModelJSON
 	Warnings []string `json:"warnings"`
 }
 
 // activityJSON is a transition of a model, and how often it happened.
 type activityJSON struct {
-	transitionJSON
+	view.TransitionJSON
 	Count     uint64          `json:"count"` // how often it happened, in all versions of the specification
-	FirstTime jsonTime        `json:"first_time"`
-	LastTime  jsonTime        `json:"last_time"`
+	FirstTime view.JSONTime   `json:"first_time"`
+	LastTime  view.JSONTime   `json:"last_time"`
 	Minutes   []frequencyJSON `json:"minutes"` // the minutes of the last day in which it happened
 	Hours     []frequencyJSON `json:"hours"`   // the hours of the last 30 days in which it happened
 }
 
 type frequencyJSON struct {
-	Time  jsonTime `json:"time"`  // when the period began
-	Count uint64   `json:"count"` // how often it happened then
+	Time  view.JSONTime `json:"time"`  // when the period began
+	Count uint64        `json:"count"` // how often it happened then
 }
 
 // modelExportJSON is one element of the answer of model export.
@@ -361,15 +297,15 @@ type modelExportJSON struct {
 
 // modelImportJSON is one element of the answer of model import.
 type modelImportJSON struct {
-	File      string           `json:"file"`
-	Spec      string           `json:"spec"`
-	Added     uint32           `json:"added"`     // transitions that the model did not have
-	Removed   uint32           `json:"removed"`   // transitions that `--replace` removed
-	Sealed    bool             `json:"sealed"`    // this call sealed the model
-	Model     modelJSON        `json:"model"`     // the model afterwards
-	Forbidden []transitionJSON `json:"forbidden"` // what `--force` accepted although the specification forbids it, up to 100
-	Grade     *modelGradeJSON  `json:"grade"`     // null unless the model is known not to be equivalent
-	Warnings  []string         `json:"warnings"`  // those of `model seal`, if this call sealed the model
+	File      string                `json:"file"`
+	Spec      string                `json:"spec"`
+	Added     uint32                `json:"added"`     // transitions that the model did not have
+	Removed   uint32                `json:"removed"`   // transitions that `--replace` removed
+	Sealed    bool                  `json:"sealed"`    // this call sealed the model
+	Model     view.ModelJSON        `json:"model"`     // the model afterwards
+	Forbidden []view.TransitionJSON `json:"forbidden"` // what `--force` accepted although the specification forbids it, up to 100
+	Grade     *modelGradeJSON       `json:"grade"`     // null unless the model is known not to be equivalent
+	Warnings  []string              `json:"warnings"`  // those of `model seal`, if this call sealed the model
 }
 
 // checkJSON is the answer of check.
@@ -401,7 +337,7 @@ type checkedModelJSON struct {
 type deviationJSON struct {
 	Spec           string                `json:"spec"`
 	SpecVersion    uint64                `json:"spec_version"`
-	Transition     transitionJSON        `json:"transition"`  // the step that deviated
+	Transition     view.TransitionJSON   `json:"transition"`  // the step that deviated
 	Conformance    string                `json:"conformance"` // the worst of its steps and their consequences: `new`, `unclear` or `forbidden`
 	Verdict        string                `json:"verdict"`     // its worst verdict
 	Reason         string                `json:"reason"`      // the reason of that verdict, as a stable code
@@ -409,33 +345,17 @@ type deviationJSON struct {
 	Grade          *string               `json:"grade"`
 	Count          uint64                `json:"count"`            // how often instances took it
 	FirstInstance  string                `json:"first_instance"`   // the first instance that took it, by event time
-	FirstTime      jsonTime              `json:"first_time"`       // when the cluster received that step
+	FirstTime      view.JSONTime         `json:"first_time"`       // when the cluster received that step
 	LastInstance   string                `json:"last_instance"`    // the last instance that took it, by event time
-	LastTime       jsonTime              `json:"last_time"`        // when the cluster received that step
-	FirstEventTime jsonTime              `json:"first_event_time"` // when the first step happened, according to its sender
-	LastEventTime  jsonTime              `json:"last_event_time"`  // the same for the last step
-	LastStoredTime jsonTime              `json:"last_stored_time"`
+	LastTime       view.JSONTime         `json:"last_time"`        // when the cluster received that step
+	FirstEventTime view.JSONTime         `json:"first_event_time"` // when the first step happened, according to its sender
+	LastEventTime  view.JSONTime         `json:"last_event_time"`  // the same for the last step
+	LastStoredTime view.JSONTime         `json:"last_stored_time"`
 	Consequences   look.ConsequencesJSON `json:"consequences"`
-	Joint          *jointJSON            `json:"joint"`     // null until it is judged with the deviations of all shards
+	Joint          *view.JointJSON       `json:"joint"`     // null until it is judged with the deviations of all shards
 	Rejection      *rejectionJSON        `json:"rejection"` // null unless a review has rejected it
 	// Allowed is set for a step that the specification allows and the model had not seen.
-	Allowed      bool              `json:"allowed"`
-	RunViolation *runViolationJSON `json:"run_violation"` // null unless only a run proved it forbidden
-	Rule         *ruleCountsJSON   `json:"rule"`          // null unless the element is about a rule
-}
-
-// versionJSON is the answer of version. Server is null without --server.
-type versionJSON struct {
-	Version   string             `json:"version"` // the version of this program
-	Commit    string             `json:"commit"`  // empty if unknown
-	GoVersion string             `json:"go_version"`
-	Platform  string             `json:"platform"` // such as `linux/amd64`
-	Server    *serverVersionJSON `json:"server"`   // with `--server`, the server that responded
-}
-
-// serverVersionJSON is the version of the server that answered.
-type serverVersionJSON struct {
-	Version      string `json:"version"`       // its version
-	FeatureLevel uint32 `json:"feature_level"` // the highest feature level that it supports
-	GoVersion    string `json:"go_version"`
+	Allowed      bool                   `json:"allowed"`
+	RunViolation *view.RunViolationJSON `json:"run_violation"` // null unless only a run proved it forbidden
+	Rule         *ruleCountsJSON        `json:"rule"`          // null unless the element is about a rule
 }

@@ -35,7 +35,7 @@ func TestJSONReference(t *testing.T) {
 	if !ok {
 		t.Fatalf("docs/json.md lacks the line %s", marker)
 	}
-	r := &jsonReference{t: t, structs: parseStructs(t, "*.go", "*/*.go", "../../lts/hml/*.go"), shown: map[string]bool{}}
+	r := &jsonReference{t: t, structs: parseStructs(t, "*.go", "*/*.go", "internal/*/*.go", "../../lts/hml/*.go"), shown: map[string]bool{}}
 	want := r.render()
 	for name := range r.structs {
 		if strings.HasSuffix(name, "JSON") && !r.shown[name] {
@@ -192,7 +192,8 @@ func (r *jsonReference) rows(name, prefix string) {
 }
 
 var jsonScalars = map[string]string{
-	"string": "string", "bool": "boolean", "float64": "number", "time.Time": "time", "jsonTime": "time or null",
+	"string": "string", "bool": "boolean", "float64": "number", "time.Time": "time",
+	"JSONTime": "time or null", "view.JSONTime": "time or null",
 	"int": "integer", "int32": "integer", "int64": "integer", "uint32": "integer", "uint64": "integer",
 }
 

@@ -1,52 +1,8 @@
 package main
 
 import (
-	"strings"
-
-	"github.com/spexio/spex/cmd/spex/cli"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 )
-
-// runViolationJSON is the proof that the steps of an instance violate the specification, whatever the
-// model is.
-type runViolationJSON struct {
-	Kind          string `json:"kind"`      // `FORBIDDEN` or `NOT_EQUIVALENT`
-	Seq           uint64 `json:"seq"`       // the step that proves it
-	FoundSeq      uint64 `json:"found_seq"` // the step at which it was noticed
-	Explanation   string `json:"explanation"`
-	WhileLearning bool   `json:"while_learning"` // the model was learning, so no step was rejected
-}
-
-func runViolationToJSON(v *typesv1.RunViolation) *runViolationJSON {
-	if v == nil {
-		return nil
-	}
-	return &runViolationJSON{
-		Kind: strings.TrimPrefix(v.GetKind().String(), "RUN_VIOLATION_KIND_"), Seq: v.GetSeq(), FoundSeq: v.GetFoundSeq(), Explanation: v.GetExplanation(),
-		WhileLearning: v.GetWhileLearning(),
-	}
-}
-
-// jointJSON is the judgement of a deviation together with the deviations of all shards that were pending
-// before it.
-type jointJSON struct {
-	Verdict        string           `json:"verdict"`
-	Joint          bool             `json:"joint"` // the deviation is harmful only together with others
-	With           []transitionJSON `json:"with"`  // these others
-	Explanation    string           `json:"explanation"`
-	ModelVersion   uint64           `json:"model_version"`
-	PendingVersion uint64           `json:"pending_version"`
-}
-
-func jointToJSON(j *typesv1.JointJudgement) *jointJSON {
-	if j == nil {
-		return nil
-	}
-	return &jointJSON{
-		Verdict: verdictName(j.GetVerdict()), Joint: j.GetJoint(), With: cli.MapSlice(j.GetWith(), transitionToJSON), Explanation: j.GetExplanation(),
-		ModelVersion: j.GetModelVersion(), PendingVersion: j.GetPendingVersion(),
-	}
-}
 
 // replayJSON is the summary of replay. Events is the sum of OK, the two kinds of deviations, Pending
 // and Errors.
@@ -83,8 +39,8 @@ type logInfoJSON struct {
 	File         string            `json:"file"`
 	Cases        int               `json:"cases"`         // the number of cases
 	Events       int               `json:"events"`        // the number of events
-	First        jsonTime          `json:"first_event"`   // null if the log has no times
-	Last         jsonTime          `json:"last_event"`    // null if the log has no times
+	First        view.JSONTime     `json:"first_event"`   // null if the log has no times
+	Last         view.JSONTime     `json:"last_event"`    // null if the log has no times
 	Columns      logColumnsJSON    `json:"columns"`       // the columns that are read; empty where the log has none
 	OtherColumns []string          `json:"other_columns"` // the columns of a table that are not read
 	TimeForm     string            `json:"time_form"`     // how the times of a table are written

@@ -2,64 +2,15 @@ package main
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/look"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
-
-// verdictName returns the name of a verdict. A verdict that only a newer server knows has its number as
-// its name, so that the output never shows it as ok.
-func verdictName(v typesv1.Verdict) string {
-	return enumName(v.String(), "VERDICT_")
-}
-
-func modeName(m typesv1.ModelMode) string {
-	return enumName(m.String(), "MODEL_MODE_")
-}
-
-func enumName(name, prefix string) string {
-	return strings.ToLower(strings.TrimPrefix(name, prefix))
-}
-
-func timeJSON(t *timestamppb.Timestamp) jsonTime {
-	if t == nil {
-		return jsonTime{}
-	}
-	return jsonTime(t.AsTime())
-}
-
-func transitionToJSON(t *typesv1.Transition) transitionJSON {
-	return transitionJSON{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
-}
-
-func judgementToJSON(j *typesv1.Judgement) *judgementJSON {
-	if j == nil {
-		return nil
-	}
-	out := &judgementJSON{
-		Verdict:            verdictName(j.GetVerdict()),
-		Reason:             j.GetReason(),
-		Explanation:        j.GetExplanation(),
-		BaselineEquivalent: j.GetBaselineEquivalent(),
-		SpecVersion:        j.GetSpecVersion(),
-		ModelVersion:       j.GetModelVersion(),
-		PendingVersion:     j.GetPendingVersion(),
-		Rule:               j.GetRule(),
-		Grade:              cli.Optional(j.GetGrade()),
-	}
-	if j.GetWithPending() != typesv1.Verdict_VERDICT_UNSPECIFIED {
-		with := verdictName(j.GetWithPending())
-		out.WithPending = &with
-	}
-	return out
-}
 
 func stepResultToJSON(r *spexv1.StepResponse) stepResultJSON {
 	out := stepResultJSON{
@@ -72,23 +23,23 @@ func stepResultToJSON(r *spexv1.StepResponse) stepResultJSON {
 		State:        r.GetState(),
 		Effect:       effectName(r.GetEffect()),
 		Kind:         stepKindName(r.GetKind()),
-		Verdict:      verdictName(r.GetVerdict()),
-		Judgement:    judgementToJSON(r.GetJudgement()),
+		Verdict:      view.VerdictName(r.GetVerdict()),
+		Judgement:    view.JudgementToJSON(r.GetJudgement()),
 		Rejected:     r.GetRejected(),
 		Duplicate:    r.GetDuplicate(),
 		OffModel:     r.GetOffModel(),
-		RunViolation: runViolationToJSON(r.GetRunViolation()),
+		RunViolation: view.RunViolationToJSON(r.GetRunViolation()),
 		Spec:         r.GetSpec(),
 		SpecVersion:  r.GetSpecVersion(),
 		ModelVersion: r.GetModelVersion(),
 		Shard:        r.GetShard(),
 		Index:        r.GetIndex(),
 		Allowed:      r.GetAllowed(),
-		outcomeJSON:  outcomeToJSON(r),
+		OutcomeJSON:  view.OutcomeToJSON(r),
 
-		BrokenRules:    listJSON(r.GetBrokenRules()),
-		UncheckedRules: listJSON(r.GetUncheckedRules()),
-		Findings:       cli.MapSlice(r.GetFindings(), ruleFindingToJSON),
+		BrokenRules:    view.ListJSON(r.GetBrokenRules()),
+		UncheckedRules: view.ListJSON(r.GetUncheckedRules()),
+		Findings:       cli.MapSlice(r.GetFindings(), view.RuleFindingToJSON),
 	}
 	if r.GetHeld() != nil {
 		held := heldStepToJSON(r.GetHeld())
@@ -106,26 +57,26 @@ func instanceToJSON(i *spexv1.Instance) instanceJSON {
 		SpecVersion:  i.GetSpecVersion(),
 		State:        i.GetState(),
 		Seq:          i.GetSeq(),
-		Meta:         dataJSON(i.GetMeta()),
-		CreatedAt:    timeJSON(i.GetCreatedAt()),
-		UpdatedAt:    timeJSON(i.GetUpdatedAt()),
+		Meta:         view.DataJSON(i.GetMeta()),
+		CreatedAt:    view.TimeJSON(i.GetCreatedAt()),
+		UpdatedAt:    view.TimeJSON(i.GetUpdatedAt()),
 		OffModel:     i.GetOffModel(),
-		RunViolation: runViolationToJSON(i.GetRunViolation()),
+		RunViolation: view.RunViolationToJSON(i.GetRunViolation()),
 		Awaiting:     i.GetAwaiting(),
-		Deadline:     timeJSON(i.GetDeadline()),
+		Deadline:     view.TimeJSON(i.GetDeadline()),
 		TimedOut:     i.GetTimedOut(),
-		PruneAt:      timeJSON(i.GetPruneAt()),
+		PruneAt:      view.TimeJSON(i.GetPruneAt()),
 		Held:         i.GetHeld(),
-		HeldSince:    timeJSON(i.GetHeldSince()),
+		HeldSince:    view.TimeJSON(i.GetHeldSince()),
 		WaitsFor:     append([]string{}, i.GetWaitsFor()...),
 		Shard:        i.GetShard(),
 		Conformance:  i.GetConformance(),
 		Lost:         i.GetLost(),
 		Adopted:      i.GetAdopted(),
 
-		BrokenRules:    listJSON(i.GetBrokenRules()),
-		OverdueRules:   listJSON(i.GetOverdueRules()),
-		UncheckedRules: listJSON(i.GetUncheckedRules()),
+		BrokenRules:    view.ListJSON(i.GetBrokenRules()),
+		OverdueRules:   view.ListJSON(i.GetOverdueRules()),
+		UncheckedRules: view.ListJSON(i.GetUncheckedRules()),
 		Expected:       cli.MapSlice(i.GetExpected(), expectationToJSON),
 	}
 }
@@ -137,16 +88,16 @@ func stepToJSON(s *spexv1.Step) stepJSON {
 		Action:       s.GetAction(),
 		State:        s.GetState(),
 		Kind:         stepKindName(s.GetKind()),
-		Time:         timeJSON(s.GetTime()),
-		EventTime:    timeJSON(s.GetEventTime()),
-		Verdict:      verdictName(s.GetVerdict()),
-		Judgement:    judgementToJSON(s.GetJudgement()),
-		RunViolation: runViolationToJSON(s.GetRunViolation()),
+		Time:         view.TimeJSON(s.GetTime()),
+		EventTime:    view.TimeJSON(s.GetEventTime()),
+		Verdict:      view.VerdictName(s.GetVerdict()),
+		Judgement:    view.JudgementToJSON(s.GetJudgement()),
+		RunViolation: view.RunViolationToJSON(s.GetRunViolation()),
 		Allowed:      s.GetAllowed(),
 		TimedOut:     s.GetTimedOut(),
-		outcomeJSON:  outcomeToJSON(s),
-		Data:         dataJSON(s.GetData()),
-		Findings:     cli.MapSlice(s.GetFindings(), ruleFindingToJSON),
+		OutcomeJSON:  view.OutcomeToJSON(s),
+		Data:         view.DataJSON(s.GetData()),
+		Findings:     cli.MapSlice(s.GetFindings(), view.RuleFindingToJSON),
 	}
 }
 
@@ -164,34 +115,16 @@ func readToJSON(r *spexv1.ReadInfo, stale bool) readJSON {
 	return out
 }
 
-func modelToJSON(m *spexv1.ModelInfo) modelJSON {
-	if m == nil {
-		m = &spexv1.ModelInfo{}
-	}
-	return modelJSON{
-		Spec:               m.GetSpec(),
-		SpecVersion:        m.GetSpecVersion(),
-		Mode:               modeName(m.GetMode()),
-		Version:            m.GetVersion(),
-		ModeRevision:       m.GetModeRevision(),
-		Transitions:        m.GetTransitions(),
-		Deviations:         m.GetDeviations(),
-		AcknowledgedShards: m.GetAcknowledgedShards(),
-		Shards:             m.GetShards(),
-		Equivalent:         m.Equivalent,
-	}
-}
-
 func specInfoToJSON(s *spexv1.SpecificationInfo) specInfoJSON {
 	out := specInfoJSON{
 		Name:        s.GetName(),
 		Version:     s.GetVersion(),
 		States:      s.GetStates(),
 		Transitions: s.GetTransitions(),
-		AppliedAt:   timeJSON(s.GetAppliedAt()),
+		AppliedAt:   view.TimeJSON(s.GetAppliedAt()),
 	}
 	if s.GetModel() != nil {
-		m := modelToJSON(s.GetModel())
+		m := view.ModelToJSON(s.GetModel())
 		out.Model = &m
 	}
 	return out
@@ -201,24 +134,24 @@ func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {
 	return deviationJSON{
 		Spec:           d.GetSpec(),
 		SpecVersion:    d.GetSpecVersion(),
-		Transition:     transitionToJSON(d.GetTransition()),
-		Verdict:        verdictName(d.GetVerdict()),
+		Transition:     view.TransitionToJSON(d.GetTransition()),
+		Verdict:        view.VerdictName(d.GetVerdict()),
 		Reason:         d.GetReason(),
 		Explanation:    d.GetExplanation(),
 		Grade:          cli.Optional(d.GetGrade()),
 		Count:          d.GetCount(),
 		FirstInstance:  d.GetFirstInstance(),
-		FirstTime:      timeJSON(d.GetFirstTime()),
+		FirstTime:      view.TimeJSON(d.GetFirstTime()),
 		LastInstance:   d.GetLastInstance(),
-		LastTime:       timeJSON(d.GetLastTime()),
-		FirstEventTime: timeJSON(d.GetFirstEventTime()),
-		LastEventTime:  timeJSON(d.GetLastEventTime()),
-		Joint:          jointToJSON(d.GetJoint()),
+		LastTime:       view.TimeJSON(d.GetLastTime()),
+		FirstEventTime: view.TimeJSON(d.GetFirstEventTime()),
+		LastEventTime:  view.TimeJSON(d.GetLastEventTime()),
+		Joint:          view.JointToJSON(d.GetJoint()),
 		Rejection:      rejectionToJSON(d.GetRejection()),
-		RunViolation:   runViolationToJSON(d.GetRunViolation()),
+		RunViolation:   view.RunViolationToJSON(d.GetRunViolation()),
 		Allowed:        d.GetAllowed(),
 		Conformance:    d.GetConformance(),
-		LastStoredTime: timeJSON(d.GetLastStoredTime()),
+		LastStoredTime: view.TimeJSON(d.GetLastStoredTime()),
 		Consequences:   look.Consequences(d),
 	}
 }
@@ -235,22 +168,22 @@ func durationJSON(d time.Duration) *string {
 func specToJSON(s *spec.Specification, version uint64) specJSON {
 	m := s.Proto()
 	policy := m.GetErrorPolicy()
-	action := func(a typesv1.ErrorAction) string { return enumName(a.String(), "ERROR_ACTION_") }
+	action := func(a typesv1.ErrorAction) string { return view.EnumName(a.String(), "ERROR_ACTION_") }
 	return specJSON{
 		Name:              s.Name,
 		Version:           version,
 		InitialState:      s.InitialState,
 		States:            append([]string{}, s.States()...),
 		TerminalStates:    append([]string{}, s.Terminal()...),
-		Transitions:       cli.MapSlice(m.GetTransitions(), transitionToJSON),
+		Transitions:       cli.MapSlice(m.GetTransitions(), view.TransitionToJSON),
 		TransitionTimeout: durationJSON(s.TransitionTimeout),
 		TimeoutInTerminal: s.TimeoutInTerminalStates,
 		PruneTimeout:      durationJSON(s.PruneTimeout),
 		PrunableStates: prunableJSON{
-			Kind:   enumName(m.GetPrunableStates().GetKind().String(), "KIND_"),
+			Kind:   view.EnumName(m.GetPrunableStates().GetKind().String(), "KIND_"),
 			States: append([]string{}, s.Prunable.States...),
 		},
-		OnMissingModel: enumName(m.GetOnMissingModel().String(), "ON_MISSING_MODEL_"),
+		OnMissingModel: view.EnumName(m.GetOnMissingModel().String(), "ON_MISSING_MODEL_"),
 		OnError: errorPolicyJSON{
 			DeviationStillEquivalent: action(policy.GetDeviationStillEquivalent()),
 			DeviationNotEquivalent:   action(policy.GetDeviationNotEquivalent()),
@@ -261,10 +194,10 @@ func specToJSON(s *spec.Specification, version uint64) specJSON {
 		Description:   s.Description,
 		specRulesJSON: specRulesToJSON(m),
 		HistoryLimit:  s.HistoryLimit,
-		Model:         enumName(s.FirstModel.String(), "FIRST_MODEL_"),
+		Model:         view.EnumName(s.FirstModel.String(), "FIRST_MODEL_"),
 		CauseTimeout:  durationJSON(m.GetCauseTimeout().AsDuration()),
 		Parts: cli.MapSlice(m.GetParts(), func(p *typesv1.SpecificationPart) partJSON {
-			return partJSON{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: cli.MapSlice(p.GetTransitions(), transitionToJSON)}
+			return partJSON{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: cli.MapSlice(p.GetTransitions(), view.TransitionToJSON)}
 		}),
 	}
 }

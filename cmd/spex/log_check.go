@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/atomicfile"
 	"github.com/spexio/spex/internal/eventlog"
@@ -110,13 +111,13 @@ func (c *logCheck) checkFiles(path, specFile string) error {
 		return cli.Usagef("only one of LOG and SPEC.yaml can be standard input")
 	}
 	if namesSpec(path) && !namesSpec(specFile) {
-		return cli.Usagef("the log comes first: spex log check %s %s", shellWord(specFile), shellWord(path))
+		return cli.Usagef("the log comes first: spex log check %s %s", view.ShellWord(specFile), view.ShellWord(path))
 	}
 	if c.out != "" && c.picture != "" && filepath.Clean(c.out) == filepath.Clean(c.picture) {
 		return cli.Usagef("--out and --draw name the same file")
 	}
 	if ext := filepath.Ext(c.picture); slices.Contains(otherPictures, strings.ToLower(ext)) {
-		return cli.Usagef("--draw writes only SVG: name the file %s", shellWord(strings.TrimSuffix(c.picture, ext)+".svg"))
+		return cli.Usagef("--draw writes only SVG: name the file %s", view.ShellWord(strings.TrimSuffix(c.picture, ext)+".svg"))
 	}
 	for _, o := range [][2]string{{"--out", c.out}, {"--draw", c.picture}} {
 		flag, target := o[0], o[1]

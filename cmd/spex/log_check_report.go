@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
 	"github.com/spexio/spex/spec"
@@ -35,7 +36,7 @@ type logCheckJSON struct {
 
 	Reading logReadingJSON `json:"reading"` // how the log was read
 	Lines   logLinesJSON   `json:"lines"`   // what became of its lines
-	Until   jsonTime       `json:"until"`   // the end of the log for deadlines; null without deadlines or times
+	Until   view.JSONTime  `json:"until"`   // the end of the log for deadlines; null without deadlines or times
 	Notes   []string       `json:"notes"`   // what the reader guessed or skipped
 }
 
@@ -52,17 +53,17 @@ type logReadingJSON struct {
 
 // findingGroupJSON counts the findings of one kind about one transition, rule or state. The fields from Transition on describe an example.
 type findingGroupJSON struct {
-	Finding        string         `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked` or `not_checked`
-	Rule           string         `json:"rule"`             // empty for transitions and timeouts
-	Count          int64          `json:"count"`            // the number of findings
-	Cases          int64          `json:"cases"`            // the number of their cases
-	DependsOnOrder int64          `json:"depends_on_order"` // findings that another order of equal times avoids
-	Consequences   int64          `json:"consequences"`     // later steps that are forbidden only because these led to an unknown state
-	Transition     transitionJSON `json:"transition"`       // the step of one example; for a deadline, the step from which it counts
-	Case           string         `json:"case"`             // the case of the example
-	Line           int            `json:"line"`             // its line
-	Time           jsonTime       `json:"time"`             // its time; null if the log has none
-	Reason         string         `json:"reason"`           // what is wrong with it
+	Finding        string              `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked` or `not_checked`
+	Rule           string              `json:"rule"`             // empty for transitions and timeouts
+	Count          int64               `json:"count"`            // the number of findings
+	Cases          int64               `json:"cases"`            // the number of their cases
+	DependsOnOrder int64               `json:"depends_on_order"` // findings that another order of equal times avoids
+	Consequences   int64               `json:"consequences"`     // later steps that are forbidden only because these led to an unknown state
+	Transition     view.TransitionJSON `json:"transition"`       // the step of one example; for a deadline, the step from which it counts
+	Case           string              `json:"case"`             // the case of the example
+	Line           int                 `json:"line"`             // its line
+	Time           view.JSONTime       `json:"time"`             // its time; null if the log has none
+	Reason         string              `json:"reason"`           // what is wrong with it
 }
 
 func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) logCheckJSON {
@@ -78,7 +79,7 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) l
 	}
 	out.Reading.Action, out.Reading.State, out.Reading.OldState = c.reading.Columns()
 	if c.clock.on() {
-		out.Until = jsonTime(c.clock.end)
+		out.Until = view.JSONTime(c.clock.end)
 	}
 	for _, r := range c.definition.GetRules() {
 		name := r.GetName()
@@ -90,7 +91,7 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) l
 		f := &g.Example
 		return findingGroupJSON{
 			Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
-			Transition: transitionJSON{From: f.Step.From, Action: f.Step.Action, To: f.Step.To}, Case: f.Case, Line: f.Line, Time: jsonTime(f.Time), Reason: f.Reason,
+			Transition: view.TransitionJSON{From: f.Step.From, Action: f.Step.Action, To: f.Step.To}, Case: f.Case, Line: f.Line, Time: view.JSONTime(f.Time), Reason: f.Reason,
 		}
 	})
 	return out

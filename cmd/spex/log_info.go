@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/eventlog"
 )
@@ -67,7 +68,7 @@ func showLog(a *cli.App, path string, f *logfile.Flags) error {
 func logToJSON(path string, log *eventlog.Log, s *eventlog.Summary) logInfoJSON {
 	columns := log.Columns()
 	out := logInfoJSON{
-		File: path, Cases: s.Cases, Events: s.Events, First: jsonTime(s.First), Last: jsonTime(s.Last),
+		File: path, Cases: s.Cases, Events: s.Events, First: view.JSONTime(s.First), Last: view.JSONTime(s.Last),
 		Columns:      logColumnsJSON{columns.Case, columns.Activity, columns.Timestamp, columns.State, columns.FromState, columns.Sequence},
 		OtherColumns: append([]string{}, log.OtherColumns()...),
 		TimeForm:     log.TimeForm(),
@@ -99,8 +100,8 @@ func drawLog(w io.Writer, p cli.Painter, l *logInfoJSON, counts eventlog.Counts)
 		{"events", fmt.Sprint(l.Events)},
 		{"activities", fmt.Sprint(len(l.Activities))},
 		{"variants", fmt.Sprint(l.VariantCount)},
-		{"first event", cli.ShowTime(l.First.time())},
-		{"last event", cli.ShowTime(l.Last.time())},
+		{"first event", cli.ShowTime(l.First.Time())},
+		{"last event", cli.ShowTime(l.Last.Time())},
 		{"case from", l.Columns.Case},
 		{"activity from", l.Columns.Activity},
 		{"time from", l.Columns.Timestamp},

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
@@ -93,7 +94,7 @@ func noteTies(a *cli.App, cases int64, log *eventlog.Log) {
 	switch column := log.SequenceColumn(); {
 	case cases == 0:
 	case column != "":
-		a.Warnf(what+"--sequence %s would settle it", cli.Plural(cases, "case"), shellWord(column))
+		a.Warnf(what+"--sequence %s would settle it", cli.Plural(cases, "case"), view.ShellWord(column))
 	default:
 		a.Warnf(what+"export a column that numbers the events, and name it with --sequence", cli.Plural(cases, "case"))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/look"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -42,35 +43,23 @@ func newModelListCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				out := cli.MapSlice(resp.GetModels(), modelToJSON)
+				out := cli.MapSlice(resp.GetModels(), view.ModelToJSON)
 				return a.Emit(out, func(w io.Writer, p cli.Painter) { drawModels(w, p, out) })
 			})
 		},
 	}
 }
 
-func drawModels(w io.Writer, p cli.Painter, models []modelJSON) {
+func drawModels(w io.Writer, p cli.Painter, models []view.ModelJSON) {
 	if len(models) == 0 {
 		cli.Println(w, "No models.")
 		return
 	}
 	t := cli.NewTable("SPEC", "SPEC VERSION", "MODE", "MODEL VERSION", "TRANSITIONS", "DEVIATIONS", "EQUIVALENT")
 	for _, m := range models {
-		t.Row(m.Spec, m.SpecVersion, modeCell(m.Mode), m.Version, m.Transitions, m.Deviations, equivalentCell(m.Equivalent))
+		t.Row(m.Spec, m.SpecVersion, view.ModeCell(m.Mode), m.Version, m.Transitions, m.Deviations, equivalentCell(m.Equivalent))
 	}
 	t.Write(w, p)
-}
-
-// modeCell colours the mode of a model: a model that learns judges no steps.
-func modeCell(mode string) cli.Cell {
-	switch mode {
-	case "sealed":
-		return cli.Cell{Text: mode, Style: cli.Good}
-	case "absent":
-		return cli.Cell{Text: mode, Style: cli.Faint}
-	default:
-		return cli.Cell{Text: mode, Style: cli.Warn}
-	}
 }
 
 func equivalentCell(equivalent *bool) cli.Cell {
@@ -118,7 +107,7 @@ has the counts for each minute of the last day and each hour of the last 30 days
 func drawModel(w io.Writer, p cli.Painter, m modelContentJSON) {
 	var l cli.Pairs
 	l.Add("spec", fmt.Sprintf("%s version %d", m.Spec, m.SpecVersion))
-	l.Add("mode", modeCell(m.Mode))
+	l.Add("mode", view.ModeCell(m.Mode))
 	l.Add("version", m.Version)
 	l.Add("transitions", m.Transitions)
 	if m.Deviations > 0 {
@@ -150,7 +139,7 @@ func drawModel(w io.Writer, p cli.Painter, m modelContentJSON) {
 	}
 	cli.Printf(w, "\nNever seen, and allowed by the specification:\n")
 	for _, tr := range m.Coverage.Missing {
-		cli.Printf(w, "  %s\n", showTransition(tr.From, tr.Action, tr.To))
+		cli.Printf(w, "  %s\n", view.ShowTransition(tr.From, tr.Action, tr.To))
 	}
 }
 
@@ -188,11 +177,11 @@ the specification allows is then reported as new.`,
 			if err != nil {
 				return err
 			}
-			out := modelSealedJSON{modelToJSON(resp.GetModel()), append([]string{}, resp.GetWarnings()...)}
+			out := modelSealedJSON{view.ModelToJSON(resp.GetModel()), append([]string{}, resp.GetWarnings()...)}
 			defer warnOfModel(a, out.Spec, out.Warnings)
 			return a.Emit(out, func(w io.Writer, _ cli.Painter) {
 				cli.Printf(w, "sealed %s with %s\n", out.Spec, cli.Plural(out.Transitions, "transition"))
-				drawForbidden(w, out.Spec, transitionsToJSON(resp.GetForbidden()))
+				drawForbidden(w, out.Spec, view.TransitionsToJSON(resp.GetForbidden()))
 			})
 		})
 	}
@@ -218,7 +207,7 @@ func newModelLearnCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				out := modelToJSON(resp.GetModel())
+				out := view.ModelToJSON(resp.GetModel())
 				return a.Emit(out, func(w io.Writer, _ cli.Painter) {
 					cli.Printf(w, "%s is learning, with %s so far\n", out.Spec, cli.Plural(out.Transitions, "transition"))
 				})

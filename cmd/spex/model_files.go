@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/atomicfile"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -135,7 +136,7 @@ func exportModel(ctx context.Context, a *cli.App, c *client.Client, dir, name st
 		File:        path,
 		Transitions: len(transitions),
 		Learning:    file.Learning,
-		Mode:        modeName(info.GetMode()),
+		Mode:        view.ModeName(info.GetMode()),
 	}, nil
 }
 
@@ -277,8 +278,8 @@ func importModel(ctx context.Context, c *client.Client, f *model.File, replace b
 		return modelImportJSON{}, err
 	}
 	out := modelImportJSON{
-		Spec: f.Spec, Added: resp.GetAdded(), Removed: resp.GetRemoved(), Model: modelToJSON(resp.GetModel()),
-		Forbidden: transitionsToJSON(resp.GetForbidden()), Warnings: []string{},
+		Spec: f.Spec, Added: resp.GetAdded(), Removed: resp.GetRemoved(), Model: view.ModelToJSON(resp.GetModel()),
+		Forbidden: view.TransitionsToJSON(resp.GetForbidden()), Warnings: []string{},
 	}
 	if !f.Learning && resp.GetModel().GetMode() == typesv1.ModelMode_MODEL_MODE_LEARNING {
 		// The file has 'Learning mode: false', so the model must be sealed: from then on it judges new steps
@@ -287,7 +288,7 @@ func importModel(ctx context.Context, c *client.Client, f *model.File, replace b
 		if err != nil {
 			return out, fmt.Errorf("the transitions are imported, but sealing failed: %w", err)
 		}
-		out.Sealed, out.Model, out.Forbidden = true, modelToJSON(sealed.GetModel()), transitionsToJSON(sealed.GetForbidden())
+		out.Sealed, out.Model, out.Forbidden = true, view.ModelToJSON(sealed.GetModel()), view.TransitionsToJSON(sealed.GetForbidden())
 		out.Warnings = append(out.Warnings, sealed.GetWarnings()...)
 	}
 	if eq := out.Model.Equivalent; eq != nil && !*eq {

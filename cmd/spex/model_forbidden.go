@@ -8,8 +8,8 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/termtext"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -49,12 +49,8 @@ func refusalText(err error) cli.Painted {
 }
 
 // drawForbidden lists accepted transitions that the specification forbids.
-func drawForbidden(w io.Writer, name string, list []transitionJSON) {
+func drawForbidden(w io.Writer, name string, list []view.TransitionJSON) {
 	for _, t := range list {
-		cli.Printf(w, "%s: accepted, though the specification forbids it: %s\n", name, showTransition(t.From, t.Action, t.To))
+		cli.Printf(w, "%s: accepted, though the specification forbids it: %s\n", name, view.ShowTransition(t.From, t.Action, t.To))
 	}
-}
-
-func transitionsToJSON(list []*typesv1.Transition) []transitionJSON {
-	return cli.MapSlice(list, transitionToJSON)
 }

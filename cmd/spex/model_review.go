@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/look"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -19,9 +20,6 @@ import (
 
 // maxReviewed is the largest number of transitions in one review.
 const maxReviewed = 100
-
-// maxModelEvents is the number of events that the cluster keeps of the history of a model.
-const maxModelEvents = 100
 
 // reviewFlags are the flags that accept and reject have in common.
 type reviewFlags struct {
@@ -60,7 +58,7 @@ func (f *reviewFlags) review(args []string) (client.Review, error) {
 // parseTransitionArg reads a transition in the notation of 'spex deviations'. It also accepts an
 // initialisation in the notation of .spex files.
 func parseTransitionArg(arg string) (model.Transition, error) {
-	if state, begins := strings.CutPrefix(arg, showTransition("", "", "")); begins && !strings.Contains(arg, " --[") {
+	if state, begins := strings.CutPrefix(arg, view.ShowTransition("", "", "")); begins && !strings.Contains(arg, " --[") {
 		return model.Init(state), model.Check(model.Init(state))
 	}
 	return model.ParseTransition(arg)
@@ -211,7 +209,7 @@ A TRANSITION is written as 'spex deviations' shows it, in quotes: 'FROM --[ACTIO
 			if err != nil {
 				return err
 			}
-			out := rejectedJSON{Changed: resp.GetChanged(), Model: modelToJSON(resp.GetModel())}
+			out := rejectedJSON{Changed: resp.GetChanged(), Model: view.ModelToJSON(resp.GetModel())}
 			return a.Emit(out, func(w io.Writer, _ cli.Painter) {
 				what := "rejected " + cli.Plural(len(review.Transitions), "transition")
 				if !out.Changed {
@@ -232,11 +230,11 @@ func newModelHistoryCommand(a *cli.App) *cobra.Command {
 		Short: "Show what happened to the model of a specification",
 		Long: fmt.Sprintf(`Show what happened to the model of a specification, newest first: what was learned
 and imported, seals, what was accepted, rejected and withdrawn, by whom and why.
-Spex keeps the last %d events of each version of a specification.`, maxModelEvents),
+Spex keeps the last %d events of each version of a specification.`, view.MaxModelEvents),
 		Args: cli.ExactArgs("SPEC"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if limit < 1 || limit > maxModelEvents {
-				return cli.Usagef("--limit must be from 1 to %d", maxModelEvents)
+			if limit < 1 || limit > view.MaxModelEvents {
+				return cli.Usagef("--limit must be from 1 to %d", view.MaxModelEvents)
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
 				resp, err := c.ModelHistory(cmd.Context(), args[0], version, limit)
@@ -249,7 +247,7 @@ Spex keeps the last %d events of each version of a specification.`, maxModelEven
 		},
 	}
 	cmd.Flags().Uint64Var(&version, "spec-version", 0, "version of the specification (default: the newest)")
-	cmd.Flags().IntVar(&limit, "limit", maxModelEvents, "at most this many")
+	cmd.Flags().IntVar(&limit, "limit", view.MaxModelEvents, "at most this many")
 	return cmd
 }
 
@@ -268,12 +266,12 @@ func drawModelHistory(w io.Writer, p cli.Painter, out modelHistoryJSON) {
 			t.Note("until " + cli.ShowSecond(until))
 		}
 		for _, tr := range e.Transitions {
-			t.Note(showTransition(tr.From, tr.Action, tr.To))
+			t.Note(view.ShowTransition(tr.From, tr.Action, tr.To))
 		}
 	}
 	t.Write(w, p)
 	switch {
-	case out.Truncated && len(out.Events) < maxModelEvents:
+	case out.Truncated && len(out.Events) < view.MaxModelEvents:
 		cli.Println(w, "There may be older events: raise --limit.")
 	case out.Truncated:
 		cli.Println(w, "There may have been older events.")
@@ -285,10 +283,10 @@ func drawModelHistory(w io.Writer, p cli.Painter, out modelHistoryJSON) {
 type acceptedJSON struct {
 	Added     uint32          `json:"added"` // transitions that the model did not have
 	Changed   bool            `json:"changed"`
-	ExpiresAt jsonTime        `json:"expires_at"` // when the acceptance ends
+	ExpiresAt view.JSONTime   `json:"expires_at"` // when the acceptance ends
 	Before    *modelGradeJSON `json:"before"`     // without the transitions; null if comparing took too long, which needs `--force`
 	After     *modelGradeJSON `json:"after"`      // the same with them
-	Model     modelJSON       `json:"model"`      // the model afterwards
+	Model     view.ModelJSON  `json:"model"`      // the model afterwards
 }
 
 // modelGradeJSON is how a model compares with its specification.
@@ -300,52 +298,52 @@ type modelGradeJSON struct {
 
 // rejectedJSON is the answer of model reject.
 type rejectedJSON struct {
-	Changed bool      `json:"changed"`
-	Model   modelJSON `json:"model"` // the model afterwards
+	Changed bool           `json:"changed"`
+	Model   view.ModelJSON `json:"model"` // the model afterwards
 }
 
 // modelHistoryJSON is the answer of model history.
 type modelHistoryJSON struct {
-	Model     modelJSON        `json:"model"`     // the model now
+	Model     view.ModelJSON   `json:"model"`     // the model now
 	Events    []modelEventJSON `json:"events"`    // newest first
 	Truncated bool             `json:"truncated"` // there may be more: `--limit` was reached, or the limit of what is kept
 }
 
 // modelEventJSON is one event of the history of a model.
 type modelEventJSON struct {
-	Time         jsonTime         `json:"time"`       // when it happened; for `learned`, the last time
-	FirstTime    jsonTime         `json:"first_time"` // for `learned`, the first time
-	Event        string           `json:"event"`      // `learned`, `imported`, `sealing`, `sealed`, `seal_aborted`, `learning`, `accepted`, `rejected`, `withdrawn`
-	Version      uint64           `json:"version"`    // the version of the model afterwards
-	ModeRevision uint64           `json:"mode_revision"`
-	Added        uint32           `json:"added"`       // the number of added transitions
-	Removed      uint32           `json:"removed"`     // the number of removed ones
-	Owner        string           `json:"owner"`       // of a review; for `withdrawn`, of the acceptances that ended, if they agree
-	Reason       string           `json:"reason"`      // likewise
-	Principal    string           `json:"principal"`   // the caller; `spex/review` for the cluster itself
-	ExpiresAt    jsonTime         `json:"expires_at"`  // when an acceptance ends
-	Transitions  []transitionJSON `json:"transitions"` // what was accepted, rejected or withdrawn, up to 100
+	Time         view.JSONTime         `json:"time"`       // when it happened; for `learned`, the last time
+	FirstTime    view.JSONTime         `json:"first_time"` // for `learned`, the first time
+	Event        string                `json:"event"`      // `learned`, `imported`, `sealing`, `sealed`, `seal_aborted`, `learning`, `accepted`, `rejected`, `withdrawn`
+	Version      uint64                `json:"version"`    // the version of the model afterwards
+	ModeRevision uint64                `json:"mode_revision"`
+	Added        uint32                `json:"added"`       // the number of added transitions
+	Removed      uint32                `json:"removed"`     // the number of removed ones
+	Owner        string                `json:"owner"`       // of a review; for `withdrawn`, of the acceptances that ended, if they agree
+	Reason       string                `json:"reason"`      // likewise
+	Principal    string                `json:"principal"`   // the caller; `spex/review` for the cluster itself
+	ExpiresAt    view.JSONTime         `json:"expires_at"`  // when an acceptance ends
+	Transitions  []view.TransitionJSON `json:"transitions"` // what was accepted, rejected or withdrawn, up to 100
 }
 
 // rejectionJSON is the note about a deviation that was rejected.
 type rejectionJSON struct {
-	Owner     string   `json:"owner"`  // who is responsible
-	Reason    string   `json:"reason"` // why it was rejected
-	Principal string   `json:"principal"`
-	Time      jsonTime `json:"time"` // when
+	Owner     string        `json:"owner"`  // who is responsible
+	Reason    string        `json:"reason"` // why it was rejected
+	Principal string        `json:"principal"`
+	Time      view.JSONTime `json:"time"` // when
 }
 
 func rejectionToJSON(r *spexv1.Rejection) *rejectionJSON {
 	if r == nil {
 		return nil
 	}
-	return &rejectionJSON{Owner: r.GetOwner(), Reason: r.GetReason(), Principal: r.GetPrincipal(), Time: timeJSON(r.GetTime())}
+	return &rejectionJSON{Owner: r.GetOwner(), Reason: r.GetReason(), Principal: r.GetPrincipal(), Time: view.TimeJSON(r.GetTime())}
 }
 
 func acceptedToJSON(r *spexv1.AcceptDeviationsResponse, a client.Acceptance) acceptedJSON {
 	return acceptedJSON{
-		Added: r.GetAdded(), Changed: r.GetChanged(), ExpiresAt: jsonTime(a.Expires),
-		Before: modelGradeToJSON(r.GetBefore()), After: modelGradeToJSON(r.GetAfter()), Model: modelToJSON(r.GetModel()),
+		Added: r.GetAdded(), Changed: r.GetChanged(), ExpiresAt: view.JSONTime(a.Expires),
+		Before: modelGradeToJSON(r.GetBefore()), After: modelGradeToJSON(r.GetAfter()), Model: view.ModelToJSON(r.GetModel()),
 	}
 }
 
@@ -358,13 +356,13 @@ func modelGradeToJSON(g *spexv1.ModelGrade) *modelGradeJSON {
 
 func historyToJSON(r *spexv1.ListModelHistoryResponse) modelHistoryJSON {
 	return modelHistoryJSON{
-		Model: modelToJSON(r.GetModel()), Truncated: r.GetTruncated(),
+		Model: view.ModelToJSON(r.GetModel()), Truncated: r.GetTruncated(),
 		Events: cli.MapSlice(r.GetEvents(), func(e *spexv1.ModelEvent) modelEventJSON {
 			return modelEventJSON{
-				Time: timeJSON(e.GetTime()), FirstTime: timeJSON(e.GetFirstTime()), Event: enumName(e.GetKind().String(), "MODEL_EVENT_KIND_"),
+				Time: view.TimeJSON(e.GetTime()), FirstTime: view.TimeJSON(e.GetFirstTime()), Event: view.EnumName(e.GetKind().String(), "MODEL_EVENT_KIND_"),
 				Version: e.GetVersion(), ModeRevision: e.GetModeRevision(), Added: e.GetAdded(), Removed: e.GetRemoved(),
-				Owner: e.GetOwner(), Reason: e.GetReason(), Principal: e.GetPrincipal(), ExpiresAt: timeJSON(e.GetExpiresAt()),
-				Transitions: cli.MapSlice(e.GetTransitions(), transitionToJSON),
+				Owner: e.GetOwner(), Reason: e.GetReason(), Principal: e.GetPrincipal(), ExpiresAt: view.TimeJSON(e.GetExpiresAt()),
+				Transitions: cli.MapSlice(e.GetTransitions(), view.TransitionToJSON),
 			}
 		}),
 	}

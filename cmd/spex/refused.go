@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -91,7 +92,7 @@ func refusedStepOf(s client.RefusedStep) refusedStepJSON {
 	errors.As(s.Err, &e)
 	return refusedStepJSON{
 		Time: s.Time, Namespace: s.Namespace, ID: s.ID, Operation: s.Operation, Spec: s.Spec, Action: s.Action, State: s.State,
-		RequestID: s.RequestID, Reason: strings.TrimPrefix(e.Reason.String(), "REASON_"), Message: e.Message, Data: dataJSON(s.Data()),
+		RequestID: s.RequestID, Reason: strings.TrimPrefix(e.Reason.String(), "REASON_"), Message: e.Message, Data: view.DataJSON(s.Data()),
 	}
 }
 
@@ -109,7 +110,7 @@ func drawRefused(w io.Writer, p cli.Painter, steps []refusedStepJSON) {
 			step += " -> " + s.State
 		}
 		t.Row(cli.ShowSecond(s.Time), s.Namespace, s.ID, step, s.Reason)
-		addNotes(t, showData(s.Data))
+		view.AddNotes(t, view.ShowData(s.Data))
 		if count[s.Reason]++; count[s.Reason] == 1 {
 			first = append(first, s)
 		}

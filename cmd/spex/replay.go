@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
@@ -202,7 +203,7 @@ func reportReplay(a *cli.App, r *replayer, log *eventlog.Log, out replayJSON, f 
 }
 
 func drawReplay(w io.Writer, p cli.Painter, r replayJSON, specName string, timed bool) {
-	number := countCell[int64]
+	number := view.CountCell[int64]
 	t := cli.NewTable("REPLAYED", specName)
 	t.Right[1] = true
 	t.Row("cases", r.Cases)

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strconv"
-	"strings"
-	"unicode"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -56,17 +54,7 @@ func (c *caseRun) beginLine() string {
 
 // wayOut tells how to replay a case that has changed.
 func (c *caseRun) wayOut() string {
-	return "use --prefix to replay the log as new instances, or delete this one with 'spex instance delete " + shellWord(c.ID) + "'"
-}
-
-// shellWord quotes a name if a command line needs that.
-func shellWord(name string) string {
-	if strings.ContainsFunc(name, func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:", r)
-	}) {
-		return strconv.Quote(name)
-	}
-	return name
+	return "use --prefix to replay the log as new instances, or delete this one with 'spex instance delete " + view.ShellWord(c.ID) + "'"
 }
 
 // difference compares the first event that was not recorded with the step that the instance has in its
@@ -88,7 +76,7 @@ func (c *caseRun) difference(ctx context.Context, reused bool) string {
 	case asked.GetToState() != "" && step.GetState() != asked.GetToState():
 		return fmt.Sprintf(": %q leads to %q in the log, and to %q in the instance", action, asked.GetToState(), step.GetState())
 	case !maps.Equal(step.GetData(), asked.GetData()):
-		return fmt.Sprintf(": %q has the data {%s} in the log, and {%s} in the instance", action, showData(asked.GetData()), showData(step.GetData()))
+		return fmt.Sprintf(": %q has the data {%s} in the log, and {%s} in the instance", action, view.ShowData(asked.GetData()), view.ShowData(step.GetData()))
 	case reused:
 		return fmt.Sprintf(": %q is the same, but --state or --actions-only was not", action)
 	}

@@ -3,13 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"slices"
 	"sync"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
 // replayRuleJSON is what a rule found in the cases of a replay.
@@ -118,14 +118,6 @@ func (r replayJSON) violatedRules() (n int) {
 	return n
 }
 
-// countCell shows a count, faintly if it is 0.
-func countCell[N int64 | uint64](n N, s cli.Style) cli.Cell {
-	if n == 0 {
-		s = cli.Faint
-	}
-	return cli.Cell{Text: fmt.Sprint(n), Style: s}
-}
-
 func drawReplayRules(w io.Writer, p cli.Painter, rules []replayRuleJSON) {
 	if len(rules) == 0 {
 		return
@@ -133,8 +125,8 @@ func drawReplayRules(w io.Writer, p cli.Painter, rules []replayRuleJSON) {
 	t := cli.NewTable("CASES BY RULE", "BROKEN", "OVERDUE", "UNCHECKED")
 	t.Fit, t.Right[1], t.Right[2], t.Right[3] = p.Width, true, true, true
 	for _, r := range rules {
-		t.Row(r.Name, countCell(r.Broken, cli.Bad), countCell(r.Overdue, cli.Bad), countCell(r.Unchecked, cli.Warn))
-		addNotes(t, r.violation, r.gap)
+		t.Row(r.Name, view.CountCell(r.Broken, cli.Bad), view.CountCell(r.Overdue, cli.Bad), view.CountCell(r.Unchecked, cli.Warn))
+		view.AddNotes(t, r.violation, r.gap)
 	}
 	cli.Println(w, "")
 	t.Write(w, p)

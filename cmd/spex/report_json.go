@@ -2,6 +2,7 @@ package main
 
 import (
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/lts/hml"
@@ -9,19 +10,19 @@ import (
 
 // reportJSON is how two systems compare.
 type reportJSON struct {
-	Left        string        `json:"left"`          // the first file; in `spex check`, the specification
-	Right       string        `json:"right"`         // the second file; in `spex check`, the model
-	Equivalence string        `json:"equivalence"`   // such as `branching`
-	Holds       *bool         `json:"holds"`         // the result; null if it was not found within the limits
-	Grade       *string       `json:"grade"`         // null if only the result was requested
-	Summary     string        `json:"summary"`       // one human-readable sentence
-	Strongest   *string       `json:"strongest"`     // the strongest equivalence that holds
-	Ladder      []rungJSON    `json:"ladder"`        // each equivalence, strongest first; empty if only the result was requested
-	Extra       *traceJSON    `json:"extra_trace"`   // a shortest trace that only the right system has
-	Missing     *traceJSON    `json:"missing_trace"` // a shortest trace that only the left system has
-	Formula     *formulaJSON  `json:"formula"`       // true of the left system, and false of the right one
-	Coverage    *coverageJSON `json:"coverage"`      // what the right system shows of the left one
-	LeftOut     *string       `json:"left_out"`      // why parts are missing: limits, or the size of the systems
+	Left        string             `json:"left"`          // the first file; in `spex check`, the specification
+	Right       string             `json:"right"`         // the second file; in `spex check`, the model
+	Equivalence string             `json:"equivalence"`   // such as `branching`
+	Holds       *bool              `json:"holds"`         // the result; null if it was not found within the limits
+	Grade       *string            `json:"grade"`         // null if only the result was requested
+	Summary     string             `json:"summary"`       // one human-readable sentence
+	Strongest   *string            `json:"strongest"`     // the strongest equivalence that holds
+	Ladder      []rungJSON         `json:"ladder"`        // each equivalence, strongest first; empty if only the result was requested
+	Extra       *traceJSON         `json:"extra_trace"`   // a shortest trace that only the right system has
+	Missing     *traceJSON         `json:"missing_trace"` // a shortest trace that only the left system has
+	Formula     *formulaJSON       `json:"formula"`       // true of the left system, and false of the right one
+	Coverage    *view.CoverageJSON `json:"coverage"`      // what the right system shows of the left one
+	LeftOut     *string            `json:"left_out"`      // why parts are missing: limits, or the size of the systems
 
 	// missing is the sentence about Missing, for people.
 	missing string
@@ -59,14 +60,6 @@ type formulaJSON struct {
 	Document hml.Document `json:"document"` // as a graph
 }
 
-// coverageJSON counts the transitions of the left system that the right system has shown, and lists the
-// others.
-type coverageJSON struct {
-	Shown   int              `json:"shown"`   // transitions that were seen
-	Total   int              `json:"total"`   // all transitions, without internal steps that change nothing
-	Missing []transitionJSON `json:"missing"` // those that were not seen
-}
-
 // answerJSON is true, false or null.
 func answerJSON(a lts.Answer) *bool {
 	yes := a == lts.Yes
@@ -98,9 +91,9 @@ func reportDocument(left, right string, r *explain.Report, o explain.Options) *r
 		out.Formula = &formulaJSON{Depth: f.Depth(), Words: f.Words, HML: f.Text(f.Names), MCF: f.MCF(f.Names), Document: f.Document(f.Names)}
 	}
 	if c := r.Coverage; c != nil {
-		out.Coverage = &coverageJSON{Shown: c.Shown, Total: c.Total, Missing: []transitionJSON{}}
+		out.Coverage = &view.CoverageJSON{Shown: c.Shown, Total: c.Total, Missing: []view.TransitionJSON{}}
 		for _, t := range c.Missing {
-			out.Coverage.Missing = append(out.Coverage.Missing, transitionJSON(t))
+			out.Coverage.Missing = append(out.Coverage.Missing, view.TransitionJSON(t))
 		}
 	}
 	return out

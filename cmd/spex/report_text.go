@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/termtext"
 	"github.com/spexio/spex/lts/explain"
 )
@@ -192,7 +193,7 @@ func (r *reportWriter) run(title string, t *traceJSON) {
 }
 
 // coverage lists the transitions of the left system that the right one has not shown.
-func (r *reportWriter) coverage(c *coverageJSON, o explain.Options) {
+func (r *reportWriter) coverage(c *view.CoverageJSON, o explain.Options) {
 	if c == nil || len(c.Missing) == 0 {
 		return
 	}

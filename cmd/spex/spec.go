@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/rules/compile"
 	"github.com/spexio/spex/internal/specfile"
 	"github.com/spexio/spex/spec"
@@ -148,14 +149,14 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			Name:         resp.GetName(),
 			Version:      resp.GetVersion(),
 			Changed:      resp.GetChanged(),
-			ModelMode:    modeName(resp.GetModelMode()),
+			ModelMode:    view.ModeName(resp.GetModelMode()),
 			CatalogIndex: resp.GetCatalogIndex(),
-			FirstModel:   enumName(resp.GetFirstModel().String(), "FIRST_MODEL_"),
+			FirstModel:   view.EnumName(resp.GetFirstModel().String(), "FIRST_MODEL_"),
 			Restored:     resp.GetRestored(), PreviousVersion: resp.GetPreviousVersion(),
-			Added: transitionsToJSON(resp.GetAdded()), Removed: transitionsToJSON(resp.GetRemoved()),
+			Added: view.TransitionsToJSON(resp.GetAdded()), Removed: view.TransitionsToJSON(resp.GetRemoved()),
 			AddedCount: resp.GetAddedCount(), RemovedCount: resp.GetRemovedCount(), TakenOver: resp.GetTakenOver(),
-			AcceptancesKept: transitionsToJSON(resp.GetAcceptancesKept()), AcceptancesKeptCount: resp.GetAcceptancesKeptCount(),
-			AcceptancesDropped: transitionsToJSON(resp.GetAcceptancesDropped()), AcceptancesDroppedCount: resp.GetAcceptancesDroppedCount(),
+			AcceptancesKept: view.TransitionsToJSON(resp.GetAcceptancesKept()), AcceptancesKeptCount: resp.GetAcceptancesKeptCount(),
+			AcceptancesDropped: view.TransitionsToJSON(resp.GetAcceptancesDropped()), AcceptancesDroppedCount: resp.GetAcceptancesDroppedCount(),
 			Warnings: compile.Warnings(s), Changes: resp.GetChanges(),
 		})
 		out[i].noteRetention(ctx, a, c, s.Proto())
@@ -195,17 +196,17 @@ func drawApplied(w io.Writer, p cli.Painter, r specAppliedJSON) {
 	}
 	cli.Printf(w, "  against version %d: %s added, %d removed\n", r.PreviousVersion, cli.Plural(r.AddedCount, "transition"), r.RemovedCount)
 	for _, t := range r.Added {
-		cli.Printf(w, "  + %s\n", showTransition(t.From, t.Action, t.To))
+		cli.Printf(w, "  + %s\n", view.ShowTransition(t.From, t.Action, t.To))
 	}
 	for _, t := range r.Removed {
-		cli.Printf(w, "  - %s\n", showTransition(t.From, t.Action, t.To))
+		cli.Printf(w, "  - %s\n", view.ShowTransition(t.From, t.Action, t.To))
 	}
 }
 
 // drawAcceptances writes what became of acceptances of the previous version. list has the first ones of count.
-func drawAcceptances(w io.Writer, what string, list []transitionJSON, count uint32) {
+func drawAcceptances(w io.Writer, what string, list []view.TransitionJSON, count uint32) {
 	for _, t := range list {
-		cli.Printf(w, "  %s: %s\n", what, t.show())
+		cli.Printf(w, "  %s: %s\n", what, t.Show())
 	}
 	if more := int(count) - len(list); more > 0 {
 		cli.Printf(w, "  %s: %d more\n", what, more)
@@ -281,49 +282,9 @@ func drawSpecs(w io.Writer, p cli.Painter, specs []specInfoJSON) {
 	for _, s := range specs {
 		model := cli.Cell{}
 		if s.Model != nil {
-			model = modeCell(s.Model.Mode)
+			model = view.ModeCell(s.Model.Mode)
 		}
 		t.Row(s.Name, s.Version, s.States, s.Transitions, model, time.Time(s.AppliedAt))
 	}
 	t.Write(w, p)
-}
-
-// newestVersions returns the newest version of each specification of the namespace, or nil if the
-// server does not answer. Commands use it only to add details to their output.
-func newestVersions(ctx context.Context, c *client.Client) map[string]uint64 {
-	resp, err := c.ListSpecifications(ctx)
-	if err != nil {
-		return nil
-	}
-	newest := map[string]uint64{}
-	for _, s := range resp.GetSpecifications() {
-		newest[s.GetName()] = s.GetVersion()
-	}
-	return newest
-}
-
-// specLookup limits the time to look up specifications for a warning.
-const specLookup = 2 * time.Second
-
-// warnUnknownSpec warns if there is no specification called name. Commands call it when they found
-// nothing: the name may have a typing error.
-func warnUnknownSpec(ctx context.Context, a *cli.App, c *client.Client, name string) {
-	if name != "" {
-		warnUnknownSpecs(ctx, a, c, []string{name})
-	}
-}
-
-// warnUnknownSpecs is like warnUnknownSpec, but for several names.
-func warnUnknownSpecs(ctx context.Context, a *cli.App, c *client.Client, names []string) {
-	if len(names) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, specLookup)
-	defer cancel()
-	newest := newestVersions(ctx, c)
-	for _, name := range names {
-		if newest != nil && newest[name] == 0 {
-			a.Warnf("there is no specification %q in the namespace %q: see 'spex spec list' and --namespace", name, a.Namespace())
-		}
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -75,7 +76,7 @@ func describeDeletion(ctx context.Context, c *client.Client, name string) cli.Pa
 		if s.GetName() == name {
 			model := "its model"
 			if m := s.GetModel(); m != nil {
-				model = fmt.Sprintf("its %s model of %s", modeName(m.GetMode()), cli.Plural(m.GetTransitions(), "transition"))
+				model = fmt.Sprintf("its %s model of %s", view.ModeName(m.GetMode()), cli.Plural(m.GetTransitions(), "transition"))
 			}
 			return cli.Sprintf("%s version %d goes with %s%s.\n%s", name, s.GetVersion(), model, reviewsOf(ctx, c, name), instancesThatStay(ctx, c, name))
 		}
@@ -86,7 +87,7 @@ func describeDeletion(ctx context.Context, c *client.Client, name string) cli.Pa
 // reviewsOf returns how many reviews of deviations the history of the model has. It is empty if there
 // are none.
 func reviewsOf(ctx context.Context, c *client.Client, name string) string {
-	history, err := c.ModelHistory(ctx, name, 0, maxModelEvents)
+	history, err := c.ModelHistory(ctx, name, 0, view.MaxModelEvents)
 	if err != nil {
 		return " and its reviews"
 	}

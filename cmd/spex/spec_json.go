@@ -2,6 +2,7 @@ package main
 
 import (
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -38,7 +39,7 @@ type stateTimeoutJSON struct {
 func specRulesToJSON(m *typesv1.Specification) specRulesJSON {
 	return specRulesJSON{
 		Data: cli.MapSlice(m.GetData(), func(f *typesv1.DataField) dataFieldJSON {
-			return dataFieldJSON{Name: f.Name, Type: enumName(f.Type.String(), "DATA_TYPE_")}
+			return dataFieldJSON{Name: f.Name, Type: view.EnumName(f.Type.String(), "DATA_TYPE_")}
 		}),
 		Rules: cli.MapSlice(m.GetRules(), func(r *typesv1.Rule) specRuleJSON {
 			return specRuleJSON{Name: r.Name, Description: r.Description, Actions: r.Actions, Per: r.Per, Require: r.Require, Expect: r.Expect, Within: r.Within}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/migration"
 	"github.com/spexio/spex/internal/statecount"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -40,7 +41,7 @@ func (r *specAppliedJSON) noteRetention(ctx context.Context, a *cli.App, c *clie
 	if max(r.Version, r.PreviousVersion) <= 1 {
 		return
 	}
-	count, cancel := context.WithTimeout(ctx, specLookup) // a shard without a leader must not hold up the command
+	count, cancel := context.WithTimeout(ctx, view.SpecLookup) // a shard without a leader must not hold up the command
 	defer cancel()
 	var err error
 	if r.OtherRetention, err = otherRetention(count, c, applied, r.Version); err == nil {
@@ -48,12 +49,12 @@ func (r *specAppliedJSON) noteRetention(ctx context.Context, a *cli.App, c *clie
 	}
 	// Most specifications never had a retention, and their owners need no warning.
 	if previous, _, _ := c.GetSpecification(ctx, r.Name, r.PreviousVersion); migration.Retention(applied)+migration.Retention(previous) != "" {
-		a.Warnf("%s: could not count the instances that keep the retention of an earlier version (%v): 'spex spec migrate %s' gives them this one", r.File, err, shellWord(r.Name))
+		a.Warnf("%s: could not count the instances that keep the retention of an earlier version (%v): 'spex spec migrate %s' gives them this one", r.File, err, view.ShellWord(r.Name))
 	}
 }
 
 func (r *specAppliedJSON) drawRetention(w io.Writer) {
 	if r.OtherRetention > 0 {
-		cli.Printf(w, "  this retention does not reach %s of other versions: run 'spex spec migrate %s'\n", cli.Plural(r.OtherRetention, "instance"), shellWord(r.Name))
+		cli.Printf(w, "  this retention does not reach %s of other versions: run 'spex spec migrate %s'\n", cli.Plural(r.OtherRetention, "instance"), view.ShellWord(r.Name))
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/lookup"
 	"github.com/spexio/spex/internal/migration"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -41,12 +42,12 @@ type trialJSON struct {
 
 // stepChangeJSON counts steps that would be judged differently for the same reason.
 type stepChangeJSON struct {
-	Kind       string            `json:"kind"`       // forbidden, refused, overdue, unchecked, allowed or not_overdue
-	Transition *transitionJSON   `json:"transition"` // the transition, if it is the reason
-	Rule       string            `json:"rule"`       // the rule, if it is the reason
-	State      string            `json:"state"`      // the state, if its timeout is the reason
-	Steps      uint64            `json:"steps"`      // how many steps
-	Examples   []changedStepJSON `json:"examples"`   // up to 3 steps
+	Kind       string               `json:"kind"`       // forbidden, refused, overdue, unchecked, allowed or not_overdue
+	Transition *view.TransitionJSON `json:"transition"` // the transition, if it is the reason
+	Rule       string               `json:"rule"`       // the rule, if it is the reason
+	State      string               `json:"state"`      // the state, if its timeout is the reason
+	Steps      uint64               `json:"steps"`      // how many steps
+	Examples   []changedStepJSON    `json:"examples"`   // up to 3 steps
 }
 
 // changedStepJSON is a step that would be judged differently.
@@ -100,7 +101,7 @@ func trialToJSON(file string, s *spec.Specification, r *spexv1.TrySpecificationR
 		t.Expired, t.ExpiryUnknown = r.GetExpiredInstances(), r.GetInstances()-r.GetExpiryExamined()
 	}
 	if r.GetModelMode() != 0 {
-		t.ModelMode = modeName(r.GetModelMode())
+		t.ModelMode = view.ModeName(r.GetModelMode())
 	}
 	return t
 }
@@ -108,7 +109,7 @@ func trialToJSON(file string, s *spec.Specification, r *spexv1.TrySpecificationR
 func stepChangeToJSON(c *spexv1.StepChange) stepChangeJSON {
 	out := stepChangeJSON{Kind: c.GetKind(), Rule: c.GetRule(), State: c.GetState(), Steps: c.GetSteps()}
 	if c.GetTransition() != nil {
-		out.Transition = new(transitionToJSON(c.GetTransition()))
+		out.Transition = new(view.TransitionToJSON(c.GetTransition()))
 	}
 	out.Examples = cli.MapSlice(c.GetExamples(), func(e *spexv1.ChangedStep) changedStepJSON {
 		return changedStepJSON{Instance: e.GetInstance(), Seq: e.GetSeq(), Explanation: e.GetExplanation()}
@@ -167,7 +168,7 @@ func (t trialJSON) drawGaps(w io.Writer, limit uint64) {
 func (c stepChangeJSON) draw(w io.Writer, tense string) {
 	switch {
 	case c.Transition != nil:
-		cli.Printf(w, "  %s: ", c.Transition.show())
+		cli.Printf(w, "  %s: ", c.Transition.Show())
 	case c.Rule != "":
 		cli.Printf(w, "  rule %s: ", c.Rule)
 	default:

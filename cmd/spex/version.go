@@ -90,3 +90,19 @@ func serverVersion(ctx context.Context, a *cli.App) (*serverVersionJSON, error) 
 	})
 	return out, err
 }
+
+// versionJSON is the answer of version. Server is null without --server.
+type versionJSON struct {
+	Version   string             `json:"version"` // the version of this program
+	Commit    string             `json:"commit"`  // empty if unknown
+	GoVersion string             `json:"go_version"`
+	Platform  string             `json:"platform"` // such as `linux/amd64`
+	Server    *serverVersionJSON `json:"server"`   // with `--server`, the server that responded
+}
+
+// serverVersionJSON is the version of the server that answered.
+type serverVersionJSON struct {
+	Version      string `json:"version"`       // its version
+	FeatureLevel uint32 `json:"feature_level"` // the highest feature level that it supports
+	GoVersion    string `json:"go_version"`
+}

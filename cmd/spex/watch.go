@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -57,7 +58,7 @@ func newWatchCommand(a *cli.App) *cobra.Command {
 			}
 			return a.WithQuietClient(cmd.Context(), max(a.Options.Timeout/3, cli.MinAttempt), func(c *client.Client) error {
 				if !f.allNamespaces {
-					warnUnknownSpecs(cmd.Context(), a, c, f.specs)
+					view.WarnUnknownSpecs(cmd.Context(), a, c, f.specs)
 				}
 				return watchReports(cmd.Context(), a, c, opts, f.limit)
 			})
@@ -77,14 +78,12 @@ func kindNames() []string {
 	var list []string
 	for n := range typesv1.ReportKind_name {
 		if n != 0 {
-			list = append(list, kindName(typesv1.ReportKind(n)))
+			list = append(list, view.KindName(typesv1.ReportKind(n)))
 		}
 	}
 	slices.SortFunc(list, func(a, b string) int { return int(kindOf(a) - kindOf(b)) })
 	return list
 }
-
-func kindName(k typesv1.ReportKind) string { return enumName(k.String(), "REPORT_KIND_") }
 
 // kindOf returns the kind of reports with this name, or REPORT_KIND_UNSPECIFIED if there is no such kind.
 func kindOf(name string) typesv1.ReportKind {
@@ -181,36 +180,36 @@ func failuresText(list []*spexv1.ShardFailure) string {
 
 // watchJSON is one line of watch: a report, or a gap, whose kind is "gap".
 type watchJSON struct {
-	Kind        string          `json:"kind"` // `gap`, or the kind of the report
-	Shard       uint32          `json:"shard"`
-	ID          *uint64         `json:"id"`   // identifies the report within its shard; null for a gap
-	Time        jsonTime        `json:"time"` // the time of its log entry; null for a gap
-	Namespace   string          `json:"namespace"`
-	Spec        string          `json:"spec"`
-	SpecVersion uint64          `json:"spec_version"`
-	Instance    string          `json:"instance"` // empty for a model; for `joint_deviation`, the first that took the step
-	Incarnation uint64          `json:"incarnation"`
-	Seq         uint64          `json:"seq"`
-	State       string          `json:"state"`      // the state of the instance at that time
-	Transition  *transitionJSON `json:"transition"` // for a deviation, the step
-	EventTime   jsonTime        `json:"event_time"`
-	outcomeJSON
-	AlsoDeviation bool              `json:"also_deviation"` // for `run_violation`: the step has a `deviation` report too; skip this one to count steps
-	LossReason    *string           `json:"loss_reason"`    // for `lost_step`, the [reason](#values-that-many-commands-use)
-	Judgement     *judgementJSON    `json:"judgement"`      // for a deviation
-	Mode          *string           `json:"mode"`           // for `model_mode`, the new mode of the shard; each shard reports it
-	ModeRevision  uint64            `json:"mode_revision"`
-	Deadline      jsonTime          `json:"deadline"`      // for a timeout or prune, the deadline that passed
-	Rejected      bool              `json:"rejected"`      // the error policy rejects the timeout, run violation or finding
-	RunViolation  *runViolationJSON `json:"run_violation"` // for `run_violation`
-	Joint         *jointJSON        `json:"joint"`         // for `joint_deviation`
-	Gap           *gapJSON          `json:"gap"`           // for `gap`: reports of the shard that are gone
-	Cursor        string            `json:"cursor"`        // the `--from` that continues here; a gap and a few lines may come again
+	Kind        string               `json:"kind"` // `gap`, or the kind of the report
+	Shard       uint32               `json:"shard"`
+	ID          *uint64              `json:"id"`   // identifies the report within its shard; null for a gap
+	Time        view.JSONTime        `json:"time"` // the time of its log entry; null for a gap
+	Namespace   string               `json:"namespace"`
+	Spec        string               `json:"spec"`
+	SpecVersion uint64               `json:"spec_version"`
+	Instance    string               `json:"instance"` // empty for a model; for `joint_deviation`, the first that took the step
+	Incarnation uint64               `json:"incarnation"`
+	Seq         uint64               `json:"seq"`
+	State       string               `json:"state"`      // the state of the instance at that time
+	Transition  *view.TransitionJSON `json:"transition"` // for a deviation, the step
+	EventTime   view.JSONTime        `json:"event_time"`
+	view.OutcomeJSON
+	AlsoDeviation bool                   `json:"also_deviation"` // for `run_violation`: the step has a `deviation` report too; skip this one to count steps
+	LossReason    *string                `json:"loss_reason"`    // for `lost_step`, the [reason](#values-that-many-commands-use)
+	Judgement     *view.JudgementJSON    `json:"judgement"`      // for a deviation
+	Mode          *string                `json:"mode"`           // for `model_mode`, the new mode of the shard; each shard reports it
+	ModeRevision  uint64                 `json:"mode_revision"`
+	Deadline      view.JSONTime          `json:"deadline"`      // for a timeout or prune, the deadline that passed
+	Rejected      bool                   `json:"rejected"`      // the error policy rejects the timeout, run violation or finding
+	RunViolation  *view.RunViolationJSON `json:"run_violation"` // for `run_violation`
+	Joint         *view.JointJSON        `json:"joint"`         // for `joint_deviation`
+	Gap           *gapJSON               `json:"gap"`           // for `gap`: reports of the shard that are gone
+	Cursor        string                 `json:"cursor"`        // the `--from` that continues here; a gap and a few lines may come again
 	// Allowed is set for a step that the specification allows and the model had not seen.
 	Allowed bool `json:"allowed"`
 
-	Finding *ruleFindingJSON  `json:"finding"` // for the kinds of rules, `withdrawn`, and the timeout of a state
-	Data    map[string]string `json:"data"`    // the data of the step
+	Finding *view.RuleFindingJSON `json:"finding"` // for the kinds of rules, `withdrawn`, and the timeout of a state
+	Data    map[string]string     `json:"data"`    // the data of the step
 }
 
 // gapJSON states which reports of a shard are missing because the cluster no longer has them.
@@ -223,28 +222,28 @@ type gapJSON struct {
 func reportToEvent(r client.Report) watchJSON {
 	id := r.GetId()
 	out := watchJSON{
-		Kind: kindName(r.GetKind()), Shard: r.GetShard(), ID: &id, Time: timeJSON(r.GetTime()),
+		Kind: view.KindName(r.GetKind()), Shard: r.GetShard(), ID: &id, Time: view.TimeJSON(r.GetTime()),
 		Namespace: r.GetNamespace(), Spec: r.GetSpec(), SpecVersion: r.GetSpecVersion(),
 		Instance: r.GetInstance(), Incarnation: r.GetIncarnation(), Seq: r.GetSeq(), State: r.GetState(),
-		Judgement: judgementToJSON(r.GetJudgement()), ModeRevision: r.GetModeRevision(),
-		Deadline: timeJSON(r.GetDeadline()), Rejected: r.GetRejected(), RunViolation: runViolationToJSON(r.GetRunViolation()),
-		Joint: jointToJSON(r.GetJoint()), Cursor: r.Cursor,
-		outcomeJSON: outcomeToJSON(r), Allowed: r.GetAllowed(), AlsoDeviation: r.GetAlsoDeviation(), EventTime: timeJSON(r.GetEventTime()),
-		Data: dataJSON(r.GetData()),
+		Judgement: view.JudgementToJSON(r.GetJudgement()), ModeRevision: r.GetModeRevision(),
+		Deadline: view.TimeJSON(r.GetDeadline()), Rejected: r.GetRejected(), RunViolation: view.RunViolationToJSON(r.GetRunViolation()),
+		Joint: view.JointToJSON(r.GetJoint()), Cursor: r.Cursor,
+		OutcomeJSON: view.OutcomeToJSON(r), Allowed: r.GetAllowed(), AlsoDeviation: r.GetAlsoDeviation(), EventTime: view.TimeJSON(r.GetEventTime()),
+		Data: view.DataJSON(r.GetData()),
 	}
 	if f := r.GetFinding(); f != nil {
-		out.Finding = new(ruleFindingToJSON(f))
+		out.Finding = new(view.RuleFindingToJSON(f))
 	}
 	if t := r.GetTransition(); t != nil {
-		j := transitionToJSON(t)
+		j := view.TransitionToJSON(t)
 		out.Transition = &j
 	}
 	if m := r.GetModelMode(); m != typesv1.ModelMode_MODEL_MODE_UNSPECIFIED {
-		name := modeName(m)
+		name := view.ModeName(m)
 		out.Mode = &name
 	}
 	if r.GetKind() == client.ReportLostStep {
-		out.LossReason = new(enumName(r.GetLossReason().String(), "LOSS_REASON_"))
+		out.LossReason = new(view.EnumName(r.GetLossReason().String(), "LOSS_REASON_"))
 	}
 	return out
 }
@@ -261,8 +260,8 @@ func writeEvent(a *cli.App, e watchJSON) error {
 func writeGap(a *cli.App, gap *client.GapError, cursor string) error {
 	for _, g := range gap.Gaps {
 		if a.Options.Output == cli.OutputJSON {
-			e := watchJSON{Kind: "gap", Shard: g.GetShard(), Cursor: cursor, Data: dataJSON(nil), Gap: &gapJSON{
-				AfterID: g.GetAfterId(), ThroughID: g.GetThroughId(), Kinds: cli.MapSlice(g.GetKinds(), kindName),
+			e := watchJSON{Kind: "gap", Shard: g.GetShard(), Cursor: cursor, Data: view.DataJSON(nil), Gap: &gapJSON{
+				AfterID: g.GetAfterId(), ThroughID: g.GetThroughId(), Kinds: cli.MapSlice(g.GetKinds(), view.KindName),
 			}}
 			if err := cli.WriteJSONLine(a.Stdout, e); err != nil {
 				return err
@@ -270,7 +269,7 @@ func writeGap(a *cli.App, gap *client.GapError, cursor string) error {
 			continue
 		}
 		a.Warnf("shard %d: the reports %d to %d of these kinds are gone: %s", g.GetShard(), g.GetAfterId()+1, g.GetThroughId(),
-			strings.Join(cli.MapSlice(g.GetKinds(), kindName), ", "))
+			strings.Join(cli.MapSlice(g.GetKinds(), view.KindName), ", "))
 	}
 	return nil
 }

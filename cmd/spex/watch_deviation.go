@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/drill"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -15,7 +16,7 @@ func newDeviationReader() func(client.Report) (drill.Deviation, bool) {
 	shown := newShown()
 	return func(r client.Report) (drill.Deviation, bool) {
 		e := reportToEvent(r)
-		if e.Conformance == client.ConformanceNew || e.consequence() || e.AlsoDeviation || shown.seen(e) {
+		if e.Conformance == client.ConformanceNew || e.Consequence() || e.AlsoDeviation || shown.seen(e) {
 			return drill.Deviation{}, false
 		}
 		return drill.Deviation{
@@ -27,16 +28,16 @@ func newDeviationReader() func(client.Report) (drill.Deviation, bool) {
 // describeStep returns in one line what an instance did.
 func (e watchJSON) describeStep() string {
 	switch {
-	case e.Kind == kindName(typesv1.ReportKind_REPORT_KIND_TIMEOUT):
+	case e.Kind == view.KindName(typesv1.ReportKind_REPORT_KIND_TIMEOUT):
 		return "still in " + e.State
 	case e.Transition == nil:
 		return e.Kind
-	case e.Kind == kindName(client.ReportLostStep):
-		return showUnapplied(e.Transition.Action, e.Transition.To) + "  lost"
+	case e.Kind == view.KindName(client.ReportLostStep):
+		return view.ShowUnapplied(e.Transition.Action, e.Transition.To) + "  lost"
 	}
-	step := e.Transition.show() + "  " + conformanceCell(e.Conformance).Text
+	step := e.Transition.Show() + "  " + view.ConformanceCell(e.Conformance).Text
 	switch {
-	case e.consequence():
+	case e.Consequence():
 		return fmt.Sprintf("%s as a consequence of #%d", step, e.Origin.Seq)
 	case e.Joint != nil:
 		return step + " together with others"

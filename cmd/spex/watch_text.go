@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/termtext"
 )
 
@@ -74,16 +75,16 @@ func (c modelChanges) seen(e watchJSON) bool {
 
 // drawEvent writes a report as text: one line, and the explanation below it.
 func drawEvent(w io.Writer, p cli.Painter, e watchJSON) {
-	if e.Finding != nil && !e.Finding.Deadline.time().IsZero() {
-		e.EventTime = jsonTime{} // it is that of the step that opened the deadline
+	if e.Finding != nil && !e.Finding.Deadline.Time().IsZero() {
+		e.EventTime = view.JSONTime{} // it is that of the step that opened the deadline
 	}
 	what := e.State
 	style := cli.Faint
 	switch {
 	case e.Finding != nil && e.Kind != "timeout":
-		what, style = e.Finding.describe()
+		what, style = e.Finding.Describe()
 	case e.Conformance != "":
-		what, style = e.describeStep(), conformanceCell(e.Conformance).Style
+		what, style = e.describeStep(), view.ConformanceCell(e.Conformance).Style
 	case e.Kind == "timeout":
 		what, style = fmt.Sprintf("still in %s, due %s", e.State, cli.ShowSecond(time.Time(e.Deadline))), cli.Warn
 	case e.Kind == "lost_step" && e.Transition != nil:
@@ -102,12 +103,12 @@ func drawEvent(w io.Writer, p cli.Painter, e watchJSON) {
 	}
 	const indent = "    "
 	place, kind, about, what := fmt.Sprintf("%d/%d", e.Shard, *e.ID), fmt.Sprintf("%-11s", e.Kind), termtext.Visible(about), termtext.Visible(what)
-	begin, between := cli.ShowSecond(happened(e.EventTime, e.Time)), cli.Painted("  ")
+	begin, between := cli.ShowSecond(view.Happened(e.EventTime, e.Time)), cli.Painted("  ")
 	if p.Width > 0 && cli.Columns(begin+place+kind+about+what)+4*len(between) > p.Width {
 		between = "\n" + indent
 	}
 	cli.Printf(w, "%s  %s  %s  %s%s%s\n", begin, p.Paint(cli.Faint, place), p.Paint(style, kind), about, between, what)
-	for _, note := range []string{e.Explanation, showData(e.Data), showArrival(e.EventTime, e.Time)} {
+	for _, note := range []string{e.Explanation, view.ShowData(e.Data), view.ShowArrival(e.EventTime, e.Time)} {
 		if note == "" {
 			continue
 		}

@@ -1,0 +1,83 @@
+package view
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+)
+
+// RuleFindingJSON is what a rule, or the timeout of a state, found at a step.
+type RuleFindingJSON struct {
+	Kind        string   `json:"kind"` // `rule_broken`, `rule_overdue`, `rule_unchecked` or `timeout`
+	Rule        string   `json:"rule"` // the name of the rule; empty for a timeout
+	Seq         uint64   `json:"seq"`  // the step that was checked, or that opened the deadline
+	Action      string   `json:"action"`
+	Key         []string `json:"key"`       // the values of the fields of `per`; for a timeout, the state
+	Values      []string `json:"values"`    // for `rule_broken`, the operands from left to right, without constants
+	Deadline    JSONTime `json:"deadline"`  // the deadline that passed
+	Withdrawn   bool     `json:"withdrawn"` // a late step has shown that it was in time
+	Reason      *string  `json:"reason"`    // for `rule_unchecked`: `missing`, `malformed`, `overflow`, `no_step`, `no_totals` or `limit`
+	Explanation string   `json:"explanation"`
+}
+
+// RuleFindingToJSON converts a finding.
+func RuleFindingToJSON(f *client.Finding) RuleFindingJSON {
+	out := RuleFindingJSON{
+		Kind: KindName(f.GetKind()), Rule: f.GetRule(), Seq: f.GetSeq(), Action: f.GetAction(), Key: ListJSON(f.GetKey()), Values: ListJSON(f.GetValues()),
+		Deadline: TimeJSON(f.GetDeadline()), Withdrawn: f.GetWithdrawn(), Explanation: f.GetExplanation(),
+	}
+	if f.GetKind() == client.ReportRuleUnchecked {
+		out.Reason = new(EnumName(f.GetReason().String(), "UNCHECKED_REASON_"))
+	}
+	return out
+}
+
+// ListJSON and DataJSON return their argument, but never nil.
+func ListJSON(list []string) []string { return append([]string{}, list...) }
+
+// DataJSON returns its argument, but never nil.
+func DataJSON(data map[string]string) map[string]string {
+	if data == nil {
+		return map[string]string{}
+	}
+	return data
+}
+
+// ShowData writes data in one line, with quotes where fields could not be told apart.
+func ShowData(data map[string]string) string {
+	word := func(s string) string {
+		if s == "" || strings.ContainsAny(s, " =\"\n") {
+			return strconv.Quote(s)
+		}
+		return s
+	}
+	return strings.Join(cli.MapSlice(slices.Sorted(maps.Keys(data)), func(k string) string { return word(k) + "=" + word(data[k]) }), " ")
+}
+
+// AddNotes puts the texts that are not empty below the last row.
+func AddNotes(t *cli.Table, texts ...string) {
+	for _, text := range texts {
+		if text != "" {
+			t.Note(text)
+		}
+	}
+}
+
+// Describe returns the end of the line of a watch, and its style.
+func (f RuleFindingJSON) Describe() (string, cli.Style) {
+	switch {
+	case f.Withdrawn && f.Rule == "":
+		return "left " + strings.Join(f.Key, "") + " in time", cli.Good
+	case f.Withdrawn:
+		return f.Rule + " was met in time", cli.Good
+	case f.Kind == KindName(client.ReportRuleOverdue):
+		return f.Rule + ", due " + cli.ShowSecond(f.Deadline.Time()), cli.Bad
+	case f.Kind == KindName(client.ReportRuleUnchecked):
+		return f.Rule + " at " + f.Action, cli.Warn
+	}
+	return f.Rule + " at " + f.Action, cli.Bad
+}

@@ -1,0 +1,52 @@
+package view
+
+import (
+	"context"
+	"time"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+)
+
+// MaxModelEvents is the number of events that the cluster keeps of the history of a model.
+const MaxModelEvents = 100
+
+// NewestVersions returns the newest version of each specification of the namespace, or nil if the
+// server does not answer. Commands use it only to add details to their output.
+func NewestVersions(ctx context.Context, c *client.Client) map[string]uint64 {
+	resp, err := c.ListSpecifications(ctx)
+	if err != nil {
+		return nil
+	}
+	newest := map[string]uint64{}
+	for _, s := range resp.GetSpecifications() {
+		newest[s.GetName()] = s.GetVersion()
+	}
+	return newest
+}
+
+// SpecLookup limits the time to look up specifications for a warning.
+const SpecLookup = 2 * time.Second
+
+// WarnUnknownSpec warns if there is no specification called name. Commands call it when they found
+// nothing: the name may have a typing error.
+func WarnUnknownSpec(ctx context.Context, a *cli.App, c *client.Client, name string) {
+	if name != "" {
+		WarnUnknownSpecs(ctx, a, c, []string{name})
+	}
+}
+
+// WarnUnknownSpecs is like WarnUnknownSpec, but for several names.
+func WarnUnknownSpecs(ctx context.Context, a *cli.App, c *client.Client, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, SpecLookup)
+	defer cancel()
+	newest := NewestVersions(ctx, c)
+	for _, name := range names {
+		if newest != nil && newest[name] == 0 {
+			a.Warnf("there is no specification %q in the namespace %q: see 'spex spec list' and --namespace", name, a.Namespace())
+		}
+	}
+}
