@@ -85,11 +85,6 @@ a model. With --strict each of them makes the exit status 1.`,
 	return cmd
 }
 
-// namesSpec reports whether a path has the ending of a specification.
-func namesSpec(path string) bool {
-	return slices.Contains([]string{".yaml", ".yml", ".mmd"}, strings.ToLower(filepath.Ext(path)))
-}
-
 // namesLog reports whether a path has the ending of an event log, and is neither a directory nor a model.
 func namesLog(path string) bool {
 	ending := strings.ToLower(filepath.Ext(path))

@@ -18,6 +18,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/server/metrics"
@@ -27,7 +28,7 @@ type ingestOptions struct {
 	dryRun          bool
 	failOnDeviation bool
 	metricsListen   string
-	log             logOptions
+	log             inputs.LogOptions
 }
 
 func newIngestCommand(a *cli.App) *cobra.Command {
@@ -60,7 +61,7 @@ status is 0 if every step that was read is stored. docs/ingest.md describes mapp
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no server, and confirm nothing to the source")
 	cmd.Flags().BoolVar(&o.failOnDeviation, "fail-on-deviation", false, "exit with status 1 if a step of this run is forbidden or unclear")
 	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
-	o.log.flags(cmd)
+	o.log.Flags(cmd)
 	cmd.AddCommand(newDropSlotCommand(a))
 	return cmd
 }
@@ -80,12 +81,12 @@ func readMapping(_ *cli.App, path string) (*mapping.Mapping, error) {
 }
 
 // pipelineOptions returns what every run of a mapping has.
-func pipelineOptions(a *cli.App, m *mapping.Mapping, l logOptions) (ingest.Options, error) {
+func pipelineOptions(a *cli.App, m *mapping.Mapping, l inputs.LogOptions) (ingest.Options, error) {
 	stderr := a.Stderr
 	if a.StderrTTY && a.Env("TERM") != "dumb" {
 		stderr = overProgress{stderr}
 	}
-	logger, err := l.logger(stderr)
+	logger, err := l.Logger(stderr)
 	return ingest.Options{Mapping: m, Getenv: a.Env, Stdin: a.Stdin, Log: logger, Describe: a.Describe, Namespace: a.Namespace()}, err
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/atomicfile"
@@ -69,7 +70,7 @@ func (c *logCheck) run(cmd *cobra.Command, a *cli.App, path, specFile string) er
 	if err := c.checkFiles(path, specFile); err != nil {
 		return err
 	}
-	specs, err := parseSpecs(a, []string{specFile})
+	specs, err := inputs.ParseSpecs(a, []string{specFile})
 	if err != nil {
 		return err
 	}
@@ -107,10 +108,10 @@ var otherPictures = strings.Fields(".png .jpg .jpeg .gif .webp .avif .heic .bmp 
 
 // checkFiles refuses command lines that cannot work, or that would replace a file that is read.
 func (c *logCheck) checkFiles(path, specFile string) error {
-	if path == stdio && specFile == stdio {
+	if path == inputs.Stdio && specFile == inputs.Stdio {
 		return cli.Usagef("only one of LOG and SPEC.yaml can be standard input")
 	}
-	if namesSpec(path) && !namesSpec(specFile) {
+	if inputs.NamesSpec(path) && !inputs.NamesSpec(specFile) {
 		return cli.Usagef("the log comes first: spex log check %s %s", view.ShellWord(specFile), view.ShellWord(path))
 	}
 	if c.out != "" && c.picture != "" && filepath.Clean(c.out) == filepath.Clean(c.picture) {
@@ -125,7 +126,7 @@ func (c *logCheck) checkFiles(path, specFile string) error {
 			continue
 		}
 		info, err := os.Stat(target)
-		if target == stdio || err == nil && !info.Mode().IsRegular() {
+		if target == inputs.Stdio || err == nil && !info.Mode().IsRegular() {
 			return cli.Usagef("%s %s: name a file, which is written whole or not at all", flag, target)
 		}
 		if dir, err := os.Stat(filepath.Dir(target)); err != nil || !dir.IsDir() {

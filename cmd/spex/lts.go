@@ -8,15 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/look"
 	"github.com/spexio/spex/internal/atomicfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/hml"
 	"github.com/spexio/spex/lts/ltsfile"
 )
-
-// stdio is the file name that stands for standard input or output.
-const stdio = "-"
 
 func newLTSCommand(a *cli.App) *cobra.Command {
 	var drawn systemOptions
@@ -161,7 +159,7 @@ func (f *outputFlags) write(a *cli.App, source, path string, s *lts.System) erro
 		if format, err = ltsfile.ParseFormat(f.to); err != nil {
 			return cli.Usagef("--to: %v, yaml", err)
 		}
-	} else if !known && path == stdio {
+	} else if !known && path == inputs.Stdio {
 		format = ltsfile.AUT
 	} else if !known {
 		return cli.Usagef("%s: the name does not show the format: end it in .aut, .dot, .mmd, .json or .yaml, or give --to", path)
@@ -177,7 +175,7 @@ func (f *outputFlags) write(a *cli.App, source, path string, s *lts.System) erro
 		}
 		return err
 	}
-	if path == stdio {
+	if path == inputs.Stdio {
 		return a.WriteDocument(fill)
 	}
 	return atomicfile.Write(path, 0o644, fill)
@@ -223,7 +221,7 @@ func newLTSMinimizeCommand(a *cli.App) *cobra.Command {
 	e := equivalenceValue(lts.Branching)
 	var systems systemOptions
 	var out outputFlags
-	path := stdio
+	path := inputs.Stdio
 	cmd := &cobra.Command{
 		Use:   "minimize FILE",
 		Short: "Write the smallest transition system that is equivalent to a given one",
@@ -251,7 +249,7 @@ The equivalence is one of strong, dpbranching and branching.`,
 		},
 	}
 	cmd.Flags().VarP(&e, "equivalence", "e", "the equivalence to keep")
-	cmd.Flags().StringVar(&path, "out", stdio, "`file` to write, - for standard output")
+	cmd.Flags().StringVar(&path, "out", inputs.Stdio, "`file` to write, - for standard output")
 	systemFlags(cmd, &systems)
 	out.add(cmd)
 	return cmd
@@ -287,7 +285,7 @@ func newLTSDotCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			out := outputFlags{to: string(ltsfile.DOT), tauOut: f.internal}
-			return out.write(a, args[0], stdio, f.System)
+			return out.write(a, args[0], inputs.Stdio, f.System)
 		},
 	}
 	systemFlags(cmd, &systems)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/eventlog"
@@ -103,7 +104,7 @@ func (f *replayFlags) check() error {
 
 // fileHint returns what to do if --spec seems to name a file, and otherwise "".
 func (f *replayFlags) fileHint() string {
-	if !namesSpec(f.spec) {
+	if !inputs.NamesSpec(f.spec) {
 		return ""
 	}
 	return fmt.Sprintf("; --spec takes the name of a specification that a cluster has: to check a log against a file, without a server, run 'spex log check LOG %s'", f.spec)

@@ -5,18 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/rules/compile"
-	"github.com/spexio/spex/internal/specfile"
 	"github.com/spexio/spex/spec"
 )
 
@@ -62,7 +59,7 @@ Instances keep their version until 'spex spec migrate'.`,
 			if cmd.Flags().Changed("limit") && !dryRun {
 				return cli.Usagef("--limit is for --dry-run")
 			}
-			specs, err := parseSpecs(a, args)
+			specs, err := inputs.ParseSpecs(a, args)
 			if err != nil {
 				return err
 			}
@@ -77,62 +74,6 @@ Instances keep their version until 'spex spec migrate'.`,
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "apply nothing, and show which stored steps would be judged differently")
 	cmd.Flags().Uint64Var(&limit, "limit", 10_000, "with --dry-run: examine at most this `number` of instances for each file; 0 means all")
 	return cmd
-}
-
-// parseSpecs reads all files, and shows the warnings of lint. The error joins the problems of all of them.
-func parseSpecs(a *cli.App, files []string) ([]*spec.Specification, error) {
-	var errs []error
-	var specs []*spec.Specification
-	from := map[string]string{}
-	for _, file := range files {
-		s, err := parseSpec(a, file)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		if other, twice := from[s.Name]; twice {
-			errs = append(errs, fmt.Errorf("%s: the specification %q is in %s too: keep one of them", file, s.Name, other))
-		}
-		for _, warning := range compile.Warnings(s) {
-			a.Warnf("%s: %s", file, warning)
-		}
-		from[s.Name] = file
-		specs = append(specs, s)
-	}
-	return specs, errors.Join(errs...)
-}
-
-// fromAnyState finds the transitions from "*" in a file. A specification has only the transitions that they stand for.
-var fromAnyState = regexp.MustCompile(`(?m)^[^#\n]*(from"?:|\[)\s*["']\*["']`)
-
-// noteAnyState tells which states "*" leaves out, since people read it as all of them.
-func noteAnyState(a *cli.App, file string, data []byte, s *spec.Specification) {
-	final := s.Terminal()
-	if len(final) > 0 && fromAnyState.Match(data) && !slices.ContainsFunc(s.Transitions, func(t spec.Transition) bool { return t.From == "*" }) {
-		a.Notef(`%s: "*" in from leaves out the final states (%s): list a state in from if the step may follow it too`, file, strings.Join(final[:min(len(final), 10)], ", "))
-	}
-}
-
-func parseSpec(a *cli.App, file string) (*spec.Specification, error) {
-	name, data, err := readSpecDocument(a, file)
-	if err != nil {
-		return nil, err
-	}
-	s, err := decodeSpec(name, data)
-	if err == nil {
-		noteAnyState(a, name, data, s)
-	}
-	return s, err
-}
-
-// readSpecDocument reads a file, or standard input for "-", and returns its name for messages.
-func readSpecDocument(a *cli.App, file string) (name string, data []byte, err error) {
-	if file == "-" {
-		data, err = specfile.ReadAll(a.Stdin)
-		return "standard input", data, err
-	}
-	data, err = specfile.Read(file)
-	return file, data, err
 }
 
 func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/wording"
 )
@@ -55,7 +56,7 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, wat
 	} else if !slices.Contains(specs, name) {
 		return cli.Usagef("--name must be a specification of the mapping: %s", wording.List(specs, "or"))
 	}
-	options, err := pipelineOptions(a, m, logOptions{level: "info", format: "text"})
+	options, err := pipelineOptions(a, m, inputs.LogOptions{Level: "info", Format: "text"})
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/internal/rules/compile"
 	"github.com/spexio/spex/spec"
 )
@@ -49,11 +50,11 @@ const severityError = "error"
 // content.
 func lintSpec(a *cli.App, file string) (lintJSON, error) {
 	out := lintJSON{File: file, Findings: []findingJSON{}}
-	name, data, err := readSpecDocument(a, file)
+	name, data, err := inputs.ReadSpecDocument(a, file)
 	if err != nil {
 		return out, err
 	}
-	s, err := decodeSpec(name, data)
+	s, err := inputs.DecodeSpec(name, data)
 	if err != nil {
 		out.Findings = append(out.Findings, parseFinding(err))
 		return out, nil
