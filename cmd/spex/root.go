@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/cluster"
 	"github.com/spexio/spex/cmd/spex/drill"
+	"github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/notify"
 )
 
@@ -66,7 +67,7 @@ func commands(a *cli.App) []*cobra.Command {
 		newSpecCommand(a),
 		newInstanceCommand(a),
 		newModelCommand(a),
-		newIngestCommand(a),
+		ingest.NewCommand(a),
 		newReplayCommand(a),
 		newRefusedCommand(a),
 		newLogCommand(a),

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	ingestcmd "github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/wording"
@@ -41,7 +42,7 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, wat
 	if err != nil {
 		return err
 	}
-	m, err := readMapping(a, path)
+	m, err := ingestcmd.ReadMapping(a, path)
 	if err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, wat
 	} else if !slices.Contains(specs, name) {
 		return cli.Usagef("--name must be a specification of the mapping: %s", wording.List(specs, "or"))
 	}
-	options, err := pipelineOptions(a, m, inputs.LogOptions{Level: "info", Format: "text"})
+	options, err := ingestcmd.PipelineOptions(a, m, inputs.LogOptions{Level: "info", Format: "text"})
 	if err != nil {
 		return err
 	}
@@ -71,11 +72,11 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, wat
 	}
 	d := ingest.NewDiscovery(name)
 	options.Look = d.Look
-	counts, err := runPipeline(ctx, a, options, "", true)
+	counts, err := ingestcmd.RunPipeline(ctx, a, options, "", true)
 	if err != nil {
 		return err
 	}
-	a.Notef("%s", describeRecords(counts))
+	a.Notef("%s", ingestcmd.DescribeRecords(counts))
 	if d.Missed > 0 {
 		a.Warnf("%s came from another state than the instance was in, which every specification forbids: does the source lack records, or is the key from wrong?", cli.Plural(d.Missed, "step"))
 	}

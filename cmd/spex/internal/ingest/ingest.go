@@ -1,4 +1,4 @@
-package main
+package ingest
 
 import (
 	"context"
@@ -31,7 +31,8 @@ type ingestOptions struct {
 	log             inputs.LogOptions
 }
 
-func newIngestCommand(a *cli.App) *cobra.Command {
+// NewCommand returns the command spex ingest.
+func NewCommand(a *cli.App) *cobra.Command {
 	var o ingestOptions
 	cmd := &cobra.Command{
 		Use:   "ingest MAPPING",
@@ -66,8 +67,8 @@ status is 0 if every step that was read is stored. docs/ingest.md describes mapp
 	return cmd
 }
 
-// readMapping reads a mapping file. Standard input is left to the records.
-func readMapping(_ *cli.App, path string) (*mapping.Mapping, error) {
+// ReadMapping reads a mapping file. Standard input is left to the records.
+func ReadMapping(_ *cli.App, path string) (*mapping.Mapping, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -80,8 +81,8 @@ func readMapping(_ *cli.App, path string) (*mapping.Mapping, error) {
 	return mapping.Parse(path, text)
 }
 
-// pipelineOptions returns what every run of a mapping has.
-func pipelineOptions(a *cli.App, m *mapping.Mapping, l inputs.LogOptions) (ingest.Options, error) {
+// PipelineOptions returns what every run of a mapping has.
+func PipelineOptions(a *cli.App, m *mapping.Mapping, l inputs.LogOptions) (ingest.Options, error) {
 	stderr := a.Stderr
 	if a.StderrTTY && a.Env("TERM") != "dumb" {
 		stderr = overProgress{stderr}
@@ -102,25 +103,25 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 	if o.dryRun && o.failOnDeviation {
 		return cli.Usagef("--dry-run judges nothing: leave out --fail-on-deviation")
 	}
-	m, err := readMapping(a, path)
+	m, err := ReadMapping(a, path)
 	if err != nil {
 		return err
 	}
-	options, err := pipelineOptions(a, m, o.log)
+	options, err := PipelineOptions(a, m, o.log)
 	if err != nil {
 		return err
 	}
 	if o.dryRun {
 		options.Look = stepPrinter(a)
-		counts, err := runPipeline(ctx, a, options, o.metricsListen, !a.StdoutTTY)
+		counts, err := RunPipeline(ctx, a, options, o.metricsListen, !a.StdoutTTY)
 		if err == nil {
-			a.Notef("%s; nothing was sent", describeRecords(counts))
+			a.Notef("%s; nothing was sent", DescribeRecords(counts))
 		}
 		return err
 	}
 	return a.WithQuietClient(ctx, max(a.Options.Timeout/3, cli.MinAttempt), func(c *client.Client) error {
 		options.Cluster = c
-		counts, err := runPipeline(ctx, a, options, o.metricsListen, true)
+		counts, err := RunPipeline(ctx, a, options, o.metricsListen, true)
 		if err != nil && counts.Records == 0 {
 			return err
 		}
@@ -135,8 +136,8 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 	})
 }
 
-// runPipeline runs a mapping, with a listener for monitors unless listen is empty.
-func runPipeline(ctx context.Context, a *cli.App, o ingest.Options, listen string, progress bool) (ingest.Counts, error) {
+// RunPipeline runs a mapping, with a listener for monitors unless listen is empty.
+func RunPipeline(ctx context.Context, a *cli.App, o ingest.Options, listen string, progress bool) (ingest.Counts, error) {
 	p, err := ingest.New(o)
 	if err != nil {
 		return ingest.Counts{}, err

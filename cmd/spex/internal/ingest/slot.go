@@ -1,4 +1,4 @@
-package main
+package ingest
 
 import (
 	"fmt"
@@ -30,7 +30,7 @@ and reads all rows again. The command needs no Spex, and fails while the mapping
 		Example: "  spex ingest drop-slot jobs.yaml",
 		Args:    cli.ExactArgs("MAPPING"),
 		RunE: func(c *cobra.Command, args []string) error {
-			m, err := readMapping(a, args[0])
+			m, err := ReadMapping(a, args[0])
 			if err != nil {
 				return err
 			}

@@ -1,4 +1,4 @@
-package main
+package ingest
 
 import (
 	"cmp"
@@ -91,7 +91,8 @@ func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
 	l.Write(w, p)
 }
 
-func describeRecords(c ingest.Counts) string {
+// DescribeRecords says how many records a run has read, and how many steps they gave.
+func DescribeRecords(c ingest.Counts) string {
 	var records tallies
 	records.add(c.Unmatched, "without a step")
 	records.add(c.Bad, "bad")
@@ -99,7 +100,7 @@ func describeRecords(c ingest.Counts) string {
 }
 
 func ingestProgress(c ingest.Counts) string {
-	line := describeRecords(c)
+	line := DescribeRecords(c)
 	if c.Deviations() > 0 {
 		line += ", " + cli.Plural(c.Deviations(), "deviation")
 	}

@@ -1,0 +1,2 @@
+// Package ingest has the command spex ingest, which turns the records of a running system into steps.
+package ingest
