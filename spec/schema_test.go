@@ -19,7 +19,7 @@ func wordsOf[T any](choices []choice[T]) (words []string) {
 }
 
 func TestSchemaAgreesWithTheParser(t *testing.T) {
-	data, err := os.ReadFile("../cmd/spex/spec.schema.json")
+	data, err := os.ReadFile("../cmd/spex/internal/spec/spec.schema.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/feature"
 )
@@ -92,7 +93,7 @@ func TestColours(t *testing.T) {
 // Answers without content give empty lists and maps, never null.
 func TestJSONTypesHaveNoNullLists(t *testing.T) {
 	for _, v := range []any{
-		instanceToJSON(nil), specInfoToJSON(nil), view.ModelToJSON(nil), modelContentToJSON(nil),
+		instanceToJSON(nil), spec.SpecInfoToJSON(nil), view.ModelToJSON(nil), modelContentToJSON(nil),
 	} {
 		rv := reflect.ValueOf(v)
 		for i := range rv.NumField() {

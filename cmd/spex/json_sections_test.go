@@ -9,13 +9,13 @@ type jsonSection struct {
 
 // jsonCommands says what each command writes.
 var jsonCommands = []jsonSection{
-	{"spec apply", "[]main.specAppliedJSON", "It has one element for each file, in their order."},
-	{"spec apply --dry-run", "[]main.trialJSON", "It has one element for each file, in their order."},
-	{"spec migrate", "main.migrationJSON", ""},
-	{"spec get, spec discover", "main.specJSON", ""},
-	{"spec list", "[]main.specInfoJSON", "It is sorted by name."},
-	{"spec delete", "main.specDeletedJSON", ""},
-	{"spec lint", "[]main.lintJSON", "It has one element for each file."},
+	{"spec apply", "[]spec.specAppliedJSON", "It has one element for each file, in their order."},
+	{"spec apply --dry-run", "[]spec.trialJSON", "It has one element for each file, in their order."},
+	{"spec migrate", "spec.migrationJSON", ""},
+	{"spec get, spec discover", "spec.specJSON", ""},
+	{"spec list", "[]spec.specInfoJSON", "It is sorted by name."},
+	{"spec delete", "spec.specDeletedJSON", ""},
+	{"spec lint", "[]spec.lintJSON", "It has one element for each file."},
 	{"instance init, instance transition, instance adopt, instance mock", "main.stepResultJSON", ""},
 	{"instance get", "main.instanceHistoryJSON", ""},
 	{"instance list", "[]main.instanceJSON", "It is ordered by shard and id, or with `--sort` the latest first.\n" +

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/look"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
-	"github.com/spexio/spex/spec"
 )
 
 func stepResultToJSON(r *spexv1.StepResponse) stepResultJSON {
@@ -115,21 +112,6 @@ func readToJSON(r *spexv1.ReadInfo, stale bool) readJSON {
 	return out
 }
 
-func specInfoToJSON(s *spexv1.SpecificationInfo) specInfoJSON {
-	out := specInfoJSON{
-		Name:        s.GetName(),
-		Version:     s.GetVersion(),
-		States:      s.GetStates(),
-		Transitions: s.GetTransitions(),
-		AppliedAt:   view.TimeJSON(s.GetAppliedAt()),
-	}
-	if s.GetModel() != nil {
-		m := view.ModelToJSON(s.GetModel())
-		out.Model = &m
-	}
-	return out
-}
-
 func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {
 	return deviationJSON{
 		Spec:           d.GetSpec(),
@@ -153,51 +135,5 @@ func deviationToJSON(d *spexv1.DeviationInfo) deviationJSON {
 		Conformance:    d.GetConformance(),
 		LastStoredTime: view.TimeJSON(d.GetLastStoredTime()),
 		Consequences:   look.Consequences(d),
-	}
-}
-
-// durationJSON returns a duration in the syntax of specifications, or nil for 0, which means never.
-func durationJSON(d time.Duration) *string {
-	if d == 0 {
-		return nil
-	}
-	s := d.String()
-	return &s
-}
-
-func specToJSON(s *spec.Specification, version uint64) specJSON {
-	m := s.Proto()
-	policy := m.GetErrorPolicy()
-	action := func(a typesv1.ErrorAction) string { return view.EnumName(a.String(), "ERROR_ACTION_") }
-	return specJSON{
-		Name:              s.Name,
-		Version:           version,
-		InitialState:      s.InitialState,
-		States:            append([]string{}, s.States()...),
-		TerminalStates:    append([]string{}, s.Terminal()...),
-		Transitions:       cli.MapSlice(m.GetTransitions(), view.TransitionToJSON),
-		TransitionTimeout: durationJSON(s.TransitionTimeout),
-		TimeoutInTerminal: s.TimeoutInTerminalStates,
-		PruneTimeout:      durationJSON(s.PruneTimeout),
-		PrunableStates: prunableJSON{
-			Kind:   view.EnumName(m.GetPrunableStates().GetKind().String(), "KIND_"),
-			States: append([]string{}, s.Prunable.States...),
-		},
-		OnMissingModel: view.EnumName(m.GetOnMissingModel().String(), "ON_MISSING_MODEL_"),
-		OnError: errorPolicyJSON{
-			DeviationStillEquivalent: action(policy.GetDeviationStillEquivalent()),
-			DeviationNotEquivalent:   action(policy.GetDeviationNotEquivalent()),
-			TransitionTimeout:        action(policy.GetTransitionTimeout()),
-			CoverageGap:              action(s.Policy.CoverageGap),
-			Rule:                     action(cmp.Or(s.RulePolicy, typesv1.ErrorAction_ERROR_ACTION_REJECT)),
-		},
-		Description:   s.Description,
-		specRulesJSON: specRulesToJSON(m),
-		HistoryLimit:  s.HistoryLimit,
-		Model:         view.EnumName(s.FirstModel.String(), "FIRST_MODEL_"),
-		CauseTimeout:  durationJSON(m.GetCauseTimeout().AsDuration()),
-		Parts: cli.MapSlice(m.GetParts(), func(p *typesv1.SpecificationPart) partJSON {
-			return partJSON{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: cli.MapSlice(p.GetTransitions(), view.TransitionToJSON)}
-		}),
 	}
 }

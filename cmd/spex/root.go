@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cluster"
 	"github.com/spexio/spex/cmd/spex/drill"
 	"github.com/spexio/spex/cmd/spex/internal/ingest"
+	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/notify"
 )
 
@@ -64,7 +65,7 @@ var offline = []string{"server", "dev", "check", "diff", "log", "lts", "cert", "
 func commands(a *cli.App) []*cobra.Command {
 	version := buildVersion().Version
 	return []*cobra.Command{
-		newSpecCommand(a),
+		spec.NewCommand(a),
 		newInstanceCommand(a),
 		newModelCommand(a),
 		ingest.NewCommand(a),

@@ -1,4 +1,4 @@
-package main
+package spec
 
 import (
 	"context"
@@ -17,7 +17,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-func newSpecCommand(a *cli.App) *cobra.Command {
+// NewCommand returns the command spex spec.
+func NewCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "spec COMMAND",
 		Short: "Apply, read, check and discover specifications",
@@ -207,7 +208,7 @@ func newSpecListCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				out := cli.MapSlice(resp.GetSpecifications(), specInfoToJSON)
+				out := cli.MapSlice(resp.GetSpecifications(), SpecInfoToJSON)
 				return a.Emit(out, func(w io.Writer, p cli.Painter) { drawSpecs(w, p, out) })
 			})
 		},
