@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/feature"
@@ -93,7 +94,7 @@ func TestColours(t *testing.T) {
 // Answers without content give empty lists and maps, never null.
 func TestJSONTypesHaveNoNullLists(t *testing.T) {
 	for _, v := range []any{
-		instanceToJSON(nil), spec.SpecInfoToJSON(nil), view.ModelToJSON(nil), modelContentToJSON(nil),
+		instance.InstanceToJSON(nil), spec.SpecInfoToJSON(nil), view.ModelToJSON(nil), modelContentToJSON(nil),
 	} {
 		rv := reflect.ValueOf(v)
 		for i := range rv.NumField() {

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/internal/long"
 )
 
@@ -145,7 +146,7 @@ func (s session) findingsOfCheck() (list []string) {
 func (s session) findingsOfCluster(cases int64) (list []string) {
 	for c := range cases {
 		s.sh.mustRun(s.T, 0, "instance", "get", fmt.Sprint("c", c), "-o", "json")
-		for _, st := range decodeOutput[instanceHistoryJSON](s).History {
+		for _, st := range decodeOutput[instance.InstanceHistoryJSON](s).History {
 			step := fmt.Sprint("c", c, " ", st.EventTime.Time().Format("2006-01-02T15:04:05Z"), " ", st.Action, " ", st.State)
 			if st.Conformance == "forbidden" {
 				list = append(list, step+" is forbidden")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/internal/long"
 )
 
@@ -168,7 +169,7 @@ func TestExportsAreReadByTheirSpecification(t *testing.T) {
 				}
 			}
 			s.says(list, 0)
-			for _, in := range decodeOutput[[]instanceJSON](s) {
+			for _, in := range decodeOutput[[]instance.InstanceJSON](s) {
 				if (in.Conformance == "forbidden") != slices.Contains(deviating, in.ID) {
 					t.Errorf("%s is %s", in.ID, in.Conformance)
 				}

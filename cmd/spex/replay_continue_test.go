@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/internal/long"
 )
 
@@ -13,7 +14,7 @@ import (
 func (s session) history(id string) string {
 	s.sh.mustRun(s.T, 0, "instance", "get", id, "-o", "json")
 	var steps []string
-	for _, step := range decodeOutput[instanceHistoryJSON](s).History {
+	for _, step := range decodeOutput[instance.InstanceHistoryJSON](s).History {
 		text := strings.Trim(step.Action, "_") + ">" + step.State
 		if step.Conformance == "forbidden" {
 			text += "!"

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cluster"
 	"github.com/spexio/spex/cmd/spex/drill"
 	"github.com/spexio/spex/cmd/spex/internal/ingest"
+	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/notify"
 )
@@ -66,11 +67,11 @@ func commands(a *cli.App) []*cobra.Command {
 	version := buildVersion().Version
 	return []*cobra.Command{
 		spec.NewCommand(a),
-		newInstanceCommand(a),
+		instance.NewCommand(a),
 		newModelCommand(a),
 		ingest.NewCommand(a),
 		newReplayCommand(a),
-		newRefusedCommand(a),
+		instance.NewRefusedCommand(a),
 		newLogCommand(a),
 		newCheckCommand(a),
 		newDiffCommand(a),

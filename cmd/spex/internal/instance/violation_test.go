@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"strings"
@@ -22,7 +22,7 @@ func TestRunViolationsAreShown(t *testing.T) {
 		t.Error(b.String())
 	}
 	b.Reset()
-	if drawInstance(&b, cli.Painter{}, instanceHistoryJSON{instanceJSON: instanceToJSON(instance)}, 0); !strings.Contains(b.String(), "conformance  forbidden") {
+	if drawInstance(&b, cli.Painter{}, InstanceHistoryJSON{InstanceJSON: InstanceToJSON(instance)}, 0); !strings.Contains(b.String(), "conformance  forbidden") {
 		t.Error(b.String())
 	}
 	if j := view.RunViolationToJSON(v); j.Kind != "FORBIDDEN" {

@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"encoding/json"
@@ -18,7 +18,7 @@ func TestLongListsArePrintedInParts(t *testing.T) {
 		l := newInstanceList(a, 0)
 		const n = 2*instancePage + 1
 		for i := range n {
-			if err := l.add(instanceJSON{ID: fmt.Sprintf("order-%d", i), Spec: "order", State: "paid"}); err != nil {
+			if err := l.add(InstanceJSON{ID: fmt.Sprintf("order-%d", i), Spec: "order", State: "paid"}); err != nil {
 				t.Fatal(err)
 			}
 			if i == instancePage && !strings.Contains(out.String(), "order-7") {
@@ -28,7 +28,7 @@ func TestLongListsArePrintedInParts(t *testing.T) {
 		if err := l.end(false); err != nil {
 			t.Fatal(err)
 		}
-		var all []instanceJSON
+		var all []InstanceJSON
 		if format == cli.OutputJSON {
 			if err := json.Unmarshal([]byte(out.String()), &all); err != nil || len(all) != n {
 				t.Errorf("got %d instances, %v", len(all), err)

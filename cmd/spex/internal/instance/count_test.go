@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"context"
@@ -56,7 +56,7 @@ func runOnLargeCluster(t *testing.T, c largeCluster, a *cli.App, args string) in
 	go func() { _ = server.Serve(listener) }()
 	defer server.Stop()
 	a.Env, a.Now = func(string) string { return "" }, time.Now
-	cmd := newInstanceCommand(a)
+	cmd := NewCommand(a)
 	a.AddFlags(cmd)
 	return a.Execute(t.Context(), cmd, strings.Fields(args+" --addr "+listener.Addr().String()))
 }

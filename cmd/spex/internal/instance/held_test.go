@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"testing"
@@ -11,11 +11,11 @@ import (
 func TestNoteOfHeldSteps(t *testing.T) {
 	since := view.JSONTime(time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC))
 	for _, tt := range []struct {
-		instance instanceJSON
+		instance InstanceJSON
 		want     string
 	}{
-		{instanceJSON{Held: 2, HeldSince: since, WaitsFor: []string{"payment-9", "parcel-4"}}, "2 steps held since 2030-01-02 03:04:05Z for payment-9, parcel-4"},
-		{instanceJSON{Held: 2, HeldSince: since}, "2 steps held since 2030-01-02 03:04:05Z"},
+		{InstanceJSON{Held: 2, HeldSince: since, WaitsFor: []string{"payment-9", "parcel-4"}}, "2 steps held since 2030-01-02 03:04:05Z for payment-9, parcel-4"},
+		{InstanceJSON{Held: 2, HeldSince: since}, "2 steps held since 2030-01-02 03:04:05Z"},
 	} {
 		if got := instanceNote(tt.instance).Text; got != tt.want {
 			t.Errorf("got %q, want %q", got, tt.want)

@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"context"
@@ -27,7 +27,8 @@ const conformanceHelp = `Spex records every step, and shows its conformance:
 The exit status is 1 when on_error of the specification rejects the step. By default it
 rejects forbidden steps only, and while the model learns only those that break a rule.`
 
-func newInstanceCommand(a *cli.App) *cobra.Command {
+// NewCommand returns the command spex instance.
+func NewCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "instance COMMAND",
 		Short: "Begin, advance and inspect workflow instances",
@@ -227,4 +228,11 @@ func parsePairs(flag string, args []string) (map[string]string, error) {
 		meta[key] = value
 	}
 	return meta, nil
+}
+
+// conformanceMeanings continue the word in the heading of a response.
+var conformanceMeanings = map[string]string{
+	client.ConformanceForbidden: " by the specification",
+	client.ConformanceNew:       ": first time seen; the specification allows it",
+	client.ConformanceUnclear:   ": the model is not enough to tell whether it is allowed",
 }

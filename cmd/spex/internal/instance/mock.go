@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"github.com/spf13/cobra"

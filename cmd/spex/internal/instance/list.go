@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"context"
@@ -84,7 +84,7 @@ func listInstances(ctx context.Context, a *cli.App, c *client.Client, filter cli
 		if err != nil {
 			return err
 		}
-		if err := out.add(instanceToJSON(i)); err != nil {
+		if err := out.add(InstanceToJSON(i)); err != nil {
 			return err
 		}
 	}
@@ -110,7 +110,7 @@ type instanceList struct {
 	a     *cli.App
 	json  *cli.JSONList // nil without -o json
 	table *cli.Table
-	at    func(i instanceJSON) time.Time
+	at    func(i InstanceJSON) time.Time
 	n     int
 
 	progress client.ListProgress
@@ -143,10 +143,10 @@ func (l *instanceList) hideProgress() {
 }
 
 func newInstanceList(a *cli.App, order spexv1.InstanceOrder) *instanceList {
-	l := &instanceList{a: a, at: func(i instanceJSON) time.Time { return time.Time(i.UpdatedAt) }}
+	l := &instanceList{a: a, at: func(i InstanceJSON) time.Time { return time.Time(i.UpdatedAt) }}
 	when := "UPDATED"
 	if order == spexv1.InstanceOrder_INSTANCE_ORDER_CREATED {
-		when, l.at = "CREATED", func(i instanceJSON) time.Time { return time.Time(i.CreatedAt) }
+		when, l.at = "CREATED", func(i InstanceJSON) time.Time { return time.Time(i.CreatedAt) }
 	}
 	l.table = cli.NewTable("ID", "SPEC", "STATE", "STEPS", when, "CONFORMANCE", "NOTE")
 	if a.Options.Output == cli.OutputJSON {
@@ -155,7 +155,7 @@ func newInstanceList(a *cli.App, order spexv1.InstanceOrder) *instanceList {
 	return l
 }
 
-func (l *instanceList) add(i instanceJSON) error {
+func (l *instanceList) add(i InstanceJSON) error {
 	l.n++
 	if l.json != nil {
 		return l.json.Add(i)

@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"strings"
@@ -30,8 +30,8 @@ func TestInstanceShowsDeadlines(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var b strings.Builder
-			i := instanceToJSON(tc.instance)
-			drawInstance(&b, cli.Painter{}, instanceHistoryJSON{instanceJSON: i}, 0)
+			i := InstanceToJSON(tc.instance)
+			drawInstance(&b, cli.Painter{}, InstanceHistoryJSON{InstanceJSON: i}, 0)
 			var got []string
 			for line := range strings.Lines(b.String()) {
 				line = strings.Join(strings.Fields(line), " ")

@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"context"
@@ -43,7 +43,7 @@ replica responds from its own state, even if its shard has no leader.`,
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
 				read := readInstance
 				if newest > 0 {
-					read = func(ctx context.Context, c *client.Client, id string, stale bool) (instanceHistoryJSON, error) {
+					read = func(ctx context.Context, c *client.Client, id string, stale bool) (InstanceHistoryJSON, error) {
 						return readNewest(ctx, c, id, stale, newest, page)
 					}
 				}
@@ -62,17 +62,17 @@ replica responds from its own state, even if its shard has no leader.`,
 }
 
 // readInstance reads an instance with all steps that are kept.
-func readInstance(ctx context.Context, c *client.Client, id string, stale bool) (instanceHistoryJSON, error) {
+func readInstance(ctx context.Context, c *client.Client, id string, stale bool) (InstanceHistoryJSON, error) {
 	var opts []client.ReadOption
 	if stale {
 		opts = append(opts, client.Stale())
 	}
 	got, err := c.Get(ctx, id, opts...)
 	if err != nil {
-		return instanceHistoryJSON{}, err
+		return InstanceHistoryJSON{}, err
 	}
-	out := instanceHistoryJSON{
-		instanceJSON: instanceToJSON(got.GetInstance()),
+	out := InstanceHistoryJSON{
+		InstanceJSON: InstanceToJSON(got.GetInstance()),
 		History:      []stepJSON{},
 		Positions:    cli.MapSlice(got.GetInstance().GetPositions(), positionToJSON),
 		HeldSteps:    heldStepsToJSON(got.GetHeld()),
@@ -83,7 +83,7 @@ func readInstance(ctx context.Context, c *client.Client, id string, stale bool) 
 	// seq of the instance came later and are left out.
 	for step, err := range c.History(ctx, id, append(opts, client.MinIndex(got.GetRead().GetIndex()))...) {
 		if err != nil {
-			return instanceHistoryJSON{}, err
+			return InstanceHistoryJSON{}, err
 		}
 		if step.GetSeq() > out.Seq {
 			break
@@ -97,17 +97,17 @@ func readInstance(ctx context.Context, c *client.Client, id string, stale bool) 
 }
 
 // readNewest reads a page of the history from its end, in one request.
-func readNewest(ctx context.Context, c *client.Client, id string, stale bool, n int, page string) (instanceHistoryJSON, error) {
+func readNewest(ctx context.Context, c *client.Client, id string, stale bool, n int, page string) (InstanceHistoryJSON, error) {
 	opts := []client.ReadOption{client.NewestFirst(), client.PageSize(uint32(n))}
 	if stale {
 		opts = append(opts, client.Stale())
 	}
 	got, err := c.HistoryPage(ctx, id, page, opts...)
 	if err != nil {
-		return instanceHistoryJSON{}, err
+		return InstanceHistoryJSON{}, err
 	}
-	out := instanceHistoryJSON{
-		instanceJSON: instanceToJSON(got.GetInstance()),
+	out := InstanceHistoryJSON{
+		InstanceJSON: InstanceToJSON(got.GetInstance()),
 		FirstKeptSeq: got.GetFirstKeptSeq(),
 		History:      []stepJSON{},
 		Positions:    cli.MapSlice(got.GetInstance().GetPositions(), positionToJSON),
@@ -124,7 +124,7 @@ func readNewest(ctx context.Context, c *client.Client, id string, stale bool, n 
 
 // drawInstance shows an instance with its history. newest is the number of steps that --history asked
 // for, or 0 for the whole history.
-func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int) {
+func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int) {
 	var l cli.Pairs
 	l.Add("id", i.ID)
 	l.Add("spec", fmt.Sprintf("%s version %d", i.Spec, i.SpecVersion))
@@ -184,7 +184,7 @@ func drawInstance(w io.Writer, p cli.Painter, i instanceHistoryJSON, newest int)
 	}
 }
 
-func instanceNote(i instanceJSON) cli.Cell {
+func instanceNote(i InstanceJSON) cli.Cell {
 	var notes []string
 	if i.Conformance == "" && i.OffModel { // an older server says no more
 		notes = append(notes, "off the model")

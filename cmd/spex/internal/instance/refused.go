@@ -1,4 +1,4 @@
-package main
+package instance
 
 import (
 	"cmp"
@@ -47,7 +47,8 @@ type acceptedClusterJSON struct {
 	ClusterID string `json:"cluster_id"` // as in `spex cluster status`
 }
 
-func newRefusedCommand(a *cli.App) *cobra.Command {
+// NewRefusedCommand returns the command spex refused.
+func NewRefusedCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "refused COMMAND",
 		Short: "Show the refused steps of a service, and send them again",
