@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
+	"github.com/spexio/spex/cmd/spex/internal/model"
 	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/feature"
@@ -94,7 +95,7 @@ func TestColours(t *testing.T) {
 // Answers without content give empty lists and maps, never null.
 func TestJSONTypesHaveNoNullLists(t *testing.T) {
 	for _, v := range []any{
-		instance.InstanceToJSON(nil), spec.SpecInfoToJSON(nil), view.ModelToJSON(nil), modelContentToJSON(nil),
+		instance.InstanceToJSON(nil), spec.SpecInfoToJSON(nil), view.ModelToJSON(nil), model.ModelContentToJSON(nil),
 	} {
 		rv := reflect.ValueOf(v)
 		for i := range rv.NumField() {

@@ -1,61 +1,5 @@
 package main
 
-import (
-	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/cmd/spex/look"
-)
-
-// modelContentJSON is the answer of model get.
-type modelContentJSON struct {
-	view.ModelJSON
-	Relation []activityJSON     `json:"relation"` // the transitions of the model, sorted
-	Coverage *view.CoverageJSON `json:"coverage"` // what was seen of the specification; null from a server that does not count
-	Warnings []string           `json:"warnings"`
-}
-
-// modelSealedJSON is the result of model seal.
-type modelSealedJSON struct {
-	view.ModelJSON
-	Warnings []string `json:"warnings"`
-}
-
-// activityJSON is a transition of a model, and how often it happened.
-type activityJSON struct {
-	view.TransitionJSON
-	Count     uint64          `json:"count"` // how often it happened, in all versions of the specification
-	FirstTime view.JSONTime   `json:"first_time"`
-	LastTime  view.JSONTime   `json:"last_time"`
-	Minutes   []frequencyJSON `json:"minutes"` // the minutes of the last day in which it happened
-	Hours     []frequencyJSON `json:"hours"`   // the hours of the last 30 days in which it happened
-}
-
-type frequencyJSON struct {
-	Time  view.JSONTime `json:"time"`  // when the period began
-	Count uint64        `json:"count"` // how often it happened then
-}
-
-// modelExportJSON is one element of the answer of model export.
-type modelExportJSON struct {
-	Spec        string `json:"spec"`
-	File        string `json:"file"`
-	Transitions int    `json:"transitions"` // the number of transitions
-	Learning    bool   `json:"learning"`    // the file says that the model is learning
-	Mode        string `json:"mode"`        // the mode of the model in the cluster
-}
-
-// modelImportJSON is one element of the answer of model import.
-type modelImportJSON struct {
-	File      string                `json:"file"`
-	Spec      string                `json:"spec"`
-	Added     uint32                `json:"added"`     // transitions that the model did not have
-	Removed   uint32                `json:"removed"`   // transitions that `--replace` removed
-	Sealed    bool                  `json:"sealed"`    // this call sealed the model
-	Model     view.ModelJSON        `json:"model"`     // the model afterwards
-	Forbidden []view.TransitionJSON `json:"forbidden"` // what `--force` accepted although the specification forbids it, up to 100
-	Grade     *modelGradeJSON       `json:"grade"`     // null unless the model is known not to be equivalent
-	Warnings  []string              `json:"warnings"`  // those of `model seal`, if this call sealed the model
-}
-
 // checkJSON is the answer of check.
 type checkJSON struct {
 	Models            []checkedModelJSON `json:"models"`              // sorted by file
@@ -79,31 +23,4 @@ type checkedModelJSON struct {
 	Transitions int         `json:"transitions"` // the number of transitions
 	Error       string      `json:"error"`       // why it could not be checked, or empty
 	Report      *reportJSON `json:"report"`      // specification (left) against model; null after an error, or unless it has one initialisation
-}
-
-// deviationJSON is one element of the answer of deviations.
-type deviationJSON struct {
-	Spec           string                `json:"spec"`
-	SpecVersion    uint64                `json:"spec_version"`
-	Transition     view.TransitionJSON   `json:"transition"`  // the step that deviated
-	Conformance    string                `json:"conformance"` // the worst of its steps and their consequences: `new`, `unclear` or `forbidden`
-	Verdict        string                `json:"verdict"`     // its worst verdict
-	Reason         string                `json:"reason"`      // the reason of that verdict, as a stable code
-	Explanation    string                `json:"explanation"`
-	Grade          *string               `json:"grade"`
-	Count          uint64                `json:"count"`            // how often instances took it
-	FirstInstance  string                `json:"first_instance"`   // the first instance that took it, by event time
-	FirstTime      view.JSONTime         `json:"first_time"`       // when the cluster received that step
-	LastInstance   string                `json:"last_instance"`    // the last instance that took it, by event time
-	LastTime       view.JSONTime         `json:"last_time"`        // when the cluster received that step
-	FirstEventTime view.JSONTime         `json:"first_event_time"` // when the first step happened, according to its sender
-	LastEventTime  view.JSONTime         `json:"last_event_time"`  // the same for the last step
-	LastStoredTime view.JSONTime         `json:"last_stored_time"`
-	Consequences   look.ConsequencesJSON `json:"consequences"`
-	Joint          *view.JointJSON       `json:"joint"`     // null until it is judged with the deviations of all shards
-	Rejection      *rejectionJSON        `json:"rejection"` // null unless a review has rejected it
-	// Allowed is set for a step that the specification allows and the model had not seen.
-	Allowed      bool                   `json:"allowed"`
-	RunViolation *view.RunViolationJSON `json:"run_violation"` // null unless only a run proved it forbidden
-	Rule         *ruleCountsJSON        `json:"rule"`          // null unless the element is about a rule
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/drill"
 	"github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
+	"github.com/spexio/spex/cmd/spex/internal/model"
 	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/notify"
 )
@@ -68,7 +69,7 @@ func commands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		spec.NewCommand(a),
 		instance.NewCommand(a),
-		newModelCommand(a),
+		model.NewCommand(a),
 		ingest.NewCommand(a),
 		newReplayCommand(a),
 		instance.NewRefusedCommand(a),
@@ -76,7 +77,7 @@ func commands(a *cli.App) []*cobra.Command {
 		newCheckCommand(a),
 		newDiffCommand(a),
 		newLTSCommand(a),
-		newDeviationsCommand(a),
+		model.NewDeviationsCommand(a),
 		newWatchCommand(a),
 		cluster.NewCommand(a),
 		notify.NewCommand(a),

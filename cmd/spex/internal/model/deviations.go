@@ -1,4 +1,4 @@
-package main
+package model
 
 import (
 	"cmp"
@@ -19,8 +19,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// maxDeviations is the largest number of deviations in one answer of the server.
-const maxDeviations = 10_000
+// MaxDeviations is the largest number of deviations in one answer of the server.
+const MaxDeviations = 10_000
 
 // deviationsFlags are the flags of spex deviations.
 type deviationsFlags struct {
@@ -30,7 +30,8 @@ type deviationsFlags struct {
 	since            time.Duration
 }
 
-func newDeviationsCommand(a *cli.App) *cobra.Command {
+// NewDeviationsCommand returns the command spex deviations.
+func NewDeviationsCommand(a *cli.App) *cobra.Command {
 	var f deviationsFlags
 	cmd := &cobra.Command{
 		Use:   "deviations",
@@ -61,8 +62,8 @@ counted, because there were too many distinct ones; a warning has their number. 
 also fails for a violated rule, and never for an unchecked one.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if f.limit < 1 || f.limit > maxDeviations {
-				return cli.Usagef("--limit must be from 1 to %d", maxDeviations)
+			if f.limit < 1 || f.limit > MaxDeviations {
+				return cli.Usagef("--limit must be from 1 to %d", MaxDeviations)
 			}
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
 				return listDeviations(cmd.Context(), a, c, f)
@@ -80,7 +81,7 @@ also fails for a violated rule, and never for an unchecked one.`,
 func listDeviations(ctx context.Context, a *cli.App, c *client.Client, f deviationsFlags) error {
 	read := f.limit
 	if f.fail {
-		read = maxDeviations // --fail-on-deviation must not miss the rare steps beyond --limit
+		read = MaxDeviations // --fail-on-deviation must not miss the rare steps beyond --limit
 	}
 	resp, err := c.Deviations(ctx, f.spec, read)
 	if err != nil {

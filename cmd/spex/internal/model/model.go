@@ -1,4 +1,4 @@
-package main
+package model
 
 import (
 	"errors"
@@ -15,7 +15,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-func newModelCommand(a *cli.App) *cobra.Command {
+// NewCommand returns the command spex model.
+func NewCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "model COMMAND",
 		Short: "Inspect, seal, review, export and import implementation models",
@@ -88,7 +89,7 @@ has the counts for each minute of the last day and each hour of the last 30 days
 				if err != nil {
 					return err
 				}
-				out := modelContentToJSON(m)
+				out := ModelContentToJSON(m)
 				if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawModel(w, p, out) }); err != nil {
 					return err
 				}

@@ -1,4 +1,4 @@
-package main
+package model
 
 import (
 	"github.com/spexio/spex/cmd/spex/cli"
@@ -6,7 +6,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-func modelContentToJSON(m *spexv1.GetModelResponse) modelContentJSON {
+// ModelContentToJSON converts a model with its transitions, which may be nil.
+func ModelContentToJSON(m *spexv1.GetModelResponse) modelContentJSON {
 	out := modelContentJSON{ModelJSON: view.ModelToJSON(m.GetInfo()), Relation: []activityJSON{}, Warnings: append([]string{}, m.GetWarnings()...)}
 	for i, t := range m.GetTransitions() {
 		row := activityJSON{TransitionJSON: view.TransitionToJSON(t), Minutes: []frequencyJSON{}, Hours: []frequencyJSON{}}
