@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/cluster"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/cmd/spex/internal/watch"
 	"github.com/spexio/spex/internal/termtext"
 )
 
@@ -56,7 +57,7 @@ func addCompletions(a *cli.App, cmd *cobra.Command) {
 		case flagWords[f.Name] != nil:
 			_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(flagWords[f.Name], cobra.ShellCompDirectiveNoFileComp))
 		case f.Name == "kind":
-			_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(kindNames(), cobra.ShellCompDirectiveNoFileComp))
+			_ = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(watch.KindNames(), cobra.ShellCompDirectiveNoFileComp))
 		case f.Name == "spec":
 			_ = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
 				return complete(cmd.Context(), a, completeSpecs, args, word)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/watch"
 )
 
 // TestCompletion: a shell is offered names from the cluster, and files only for arguments that are
@@ -43,7 +44,7 @@ func TestCompletion(t *testing.T) {
 		{"model accept order ", "created --[explode]-> nowhere", noFiles},
 		{"deviations --spec ", "order", noFiles},
 		{"deviations ", "", noFiles},
-		{"watch --kind ", strings.Join(kindNames(), " "), noFiles},
+		{"watch --kind ", strings.Join(watch.KindNames(), " "), noFiles},
 		{"watch -o ", "table json", noFiles},
 		{"server --log-level ", "debug info warn error", noFiles},
 		{"spec apply ", "", files},

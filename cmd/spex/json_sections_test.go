@@ -39,7 +39,7 @@ var jsonCommands = []jsonSection{
 	{"deviations", "[]model.deviationJSON", "The most frequent comes first. If there are too many distinct ones to list, standard error has the number of the other steps.\n" +
 		"Rules follow the steps. A violated one has the `conformance` `forbidden`, the `reason` `RULE_BROKEN` or `RULE_OVERDUE`, and its violations as `count`.\n" +
 		"One that was only unchecked has an empty `conformance` and the `reason` `RULE_UNCHECKED`. The fields about the last instance describe the last finding."},
-	{"watch", "main.watchJSON", "There is one for each report or gap, **on its own line**, written immediately."},
+	{"watch", "watch.WatchJSON", "There is one for each report or gap, **on its own line**, written immediately."},
 	{"ingest", "ingest.ingestJSON", ""},
 	{"ingest --dry-run", "ingest.mappedStepJSON", "There is one for each step, **on its own line**, written immediately."},
 	{"log info", "main.logInfoJSON", ""},

@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/model"
 	"github.com/spexio/spex/cmd/spex/internal/spec"
+	"github.com/spexio/spex/cmd/spex/internal/watch"
 	"github.com/spexio/spex/cmd/spex/notify"
 )
 
@@ -78,11 +79,11 @@ func commands(a *cli.App) []*cobra.Command {
 		newDiffCommand(a),
 		newLTSCommand(a),
 		model.NewDeviationsCommand(a),
-		newWatchCommand(a),
+		watch.NewCommand(a),
 		cluster.NewCommand(a),
 		notify.NewCommand(a),
 		bench.NewCommand(a),
-		drill.NewCommand(a, newDeviationReader()),
+		drill.NewCommand(a, watch.NewDeviationReader()),
 		access.NewTokenCommand(a),
 		access.NewChangesCommand(a),
 		newServerCommand(a, version),

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/watch"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -127,9 +128,9 @@ func TestWatchJSONLines(t *testing.T) {
 	if len(lines) != 4 {
 		t.Fatalf("%d lines, want one for each report and gap:\n%s", len(lines), out)
 	}
-	var got []watchJSON
+	var got []watch.WatchJSON
 	for _, line := range lines {
-		var e watchJSON
+		var e watch.WatchJSON
 		if err := json.Unmarshal([]byte(line), &e); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}

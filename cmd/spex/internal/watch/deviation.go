@@ -1,4 +1,4 @@
-package main
+package watch
 
 import (
 	"fmt"
@@ -9,10 +9,10 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// newDeviationReader returns a function that turns a report into a deviation for a drill. The function
+// NewDeviationReader returns a function that turns a report into a deviation for a drill. The function
 // returns false for a step that the specification allows, for a consequence of an earlier deviation, and
 // for a report that repeats another one.
-func newDeviationReader() func(client.Report) (drill.Deviation, bool) {
+func NewDeviationReader() func(client.Report) (drill.Deviation, bool) {
 	shown := newShown()
 	return func(r client.Report) (drill.Deviation, bool) {
 		e := reportToEvent(r)
@@ -26,7 +26,7 @@ func newDeviationReader() func(client.Report) (drill.Deviation, bool) {
 }
 
 // describeStep returns in one line what an instance did.
-func (e watchJSON) describeStep() string {
+func (e WatchJSON) describeStep() string {
 	switch {
 	case e.Kind == view.KindName(typesv1.ReportKind_REPORT_KIND_TIMEOUT):
 		return "still in " + e.State

@@ -1,4 +1,4 @@
-package main
+package watch
 
 import (
 	"context"
@@ -44,7 +44,8 @@ type watchFlags struct {
 	heartbeat     time.Duration
 }
 
-func newWatchCommand(a *cli.App) *cobra.Command {
+// NewCommand returns the command spex watch.
+func NewCommand(a *cli.App) *cobra.Command {
 	f := watchFlags{heartbeat: client.DefaultHeartbeat}
 	cmd := &cobra.Command{
 		Use:   "watch",
@@ -65,7 +66,7 @@ func newWatchCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringArrayVar(&f.specs, "spec", nil, "only reports about the specification with this `name`, repeatable")
-	cmd.Flags().StringSliceVar(&f.kinds, "kind", nil, "only reports of this `kind`, repeatable or with commas: "+strings.Join(kindNames(), ", "))
+	cmd.Flags().StringSliceVar(&f.kinds, "kind", nil, "only reports of this `kind`, repeatable or with commas: "+strings.Join(KindNames(), ", "))
 	cmd.Flags().BoolVar(&f.allNamespaces, "all-namespaces", false, "reports of all namespaces")
 	cmd.Flags().StringVar(&f.from, "from", "now", "where to begin: now, oldest, or the `cursor` of an earlier report")
 	cmd.Flags().IntVar(&f.limit, "limit", 0, "end after printing this many reports; 0 means never")
@@ -73,8 +74,8 @@ func newWatchCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// kindNames returns the names of all kinds of reports, in their order.
-func kindNames() []string {
+// KindNames returns the names of all kinds of reports, in their order.
+func KindNames() []string {
 	var list []string
 	for n := range typesv1.ReportKind_name {
 		if n != 0 {
@@ -95,7 +96,7 @@ func (f *watchFlags) options() (client.WatchOptions, error) {
 	for _, name := range f.kinds {
 		k := kindOf(name)
 		if k == typesv1.ReportKind_REPORT_KIND_UNSPECIFIED {
-			return opts, cli.Usagef("--kind %q is unknown: give one of %s", name, strings.Join(kindNames(), ", "))
+			return opts, cli.Usagef("--kind %q is unknown: give one of %s", name, strings.Join(KindNames(), ", "))
 		}
 		opts.Kinds = append(opts.Kinds, k)
 	}
@@ -178,8 +179,8 @@ func failuresText(list []*spexv1.ShardFailure) string {
 	return strings.Join(parts, ", ")
 }
 
-// watchJSON is one line of watch: a report, or a gap, whose kind is "gap".
-type watchJSON struct {
+// WatchJSON is one line of watch: a report, or a gap, whose kind is "gap".
+type WatchJSON struct {
 	Kind        string               `json:"kind"` // `gap`, or the kind of the report
 	Shard       uint32               `json:"shard"`
 	ID          *uint64              `json:"id"`   // identifies the report within its shard; null for a gap
@@ -219,9 +220,9 @@ type gapJSON struct {
 	Kinds     []string `json:"kinds"`      // as far as they were of these kinds
 }
 
-func reportToEvent(r client.Report) watchJSON {
+func reportToEvent(r client.Report) WatchJSON {
 	id := r.GetId()
-	out := watchJSON{
+	out := WatchJSON{
 		Kind: view.KindName(r.GetKind()), Shard: r.GetShard(), ID: &id, Time: view.TimeJSON(r.GetTime()),
 		Namespace: r.GetNamespace(), Spec: r.GetSpec(), SpecVersion: r.GetSpecVersion(),
 		Instance: r.GetInstance(), Incarnation: r.GetIncarnation(), Seq: r.GetSeq(), State: r.GetState(),
@@ -249,7 +250,7 @@ func reportToEvent(r client.Report) watchJSON {
 }
 
 // writeEvent writes one report at once: as a line of JSON, or for people.
-func writeEvent(a *cli.App, e watchJSON) error {
+func writeEvent(a *cli.App, e WatchJSON) error {
 	if a.Options.Output == cli.OutputJSON {
 		return cli.WriteJSONLine(a.Stdout, e)
 	}
@@ -260,7 +261,7 @@ func writeEvent(a *cli.App, e watchJSON) error {
 func writeGap(a *cli.App, gap *client.GapError, cursor string) error {
 	for _, g := range gap.Gaps {
 		if a.Options.Output == cli.OutputJSON {
-			e := watchJSON{Kind: "gap", Shard: g.GetShard(), Cursor: cursor, Data: view.DataJSON(nil), Gap: &gapJSON{
+			e := WatchJSON{Kind: "gap", Shard: g.GetShard(), Cursor: cursor, Data: view.DataJSON(nil), Gap: &gapJSON{
 				AfterID: g.GetAfterId(), ThroughID: g.GetThroughId(), Kinds: cli.MapSlice(g.GetKinds(), view.KindName),
 			}}
 			if err := cli.WriteJSONLine(a.Stdout, e); err != nil {

@@ -1,4 +1,4 @@
-package main
+package watch
 
 import (
 	"fmt"
@@ -35,7 +35,7 @@ func newShown() *shown { return &shown{models: modelChanges{}, steps: map[stepOf
 // seen reports whether the watch has already shown what an event is about, and remembers the event if
 // not. Older servers report a forbidden step as a run violation and as a deviation, without
 // also_deviation.
-func (s *shown) seen(e watchJSON) bool {
+func (s *shown) seen(e WatchJSON) bool {
 	if e.Judgement == nil && e.RunViolation == nil {
 		return s.models.seen(e)
 	}
@@ -64,7 +64,7 @@ type modelOf struct {
 
 // seen reports whether the watch has already shown this change of a model, or a newer one: every shard
 // reports the same change. seen remembers a change that is new.
-func (c modelChanges) seen(e watchJSON) bool {
+func (c modelChanges) seen(e WatchJSON) bool {
 	of := modelOf{e.Namespace, e.Spec, e.SpecVersion}
 	if e.Mode == nil || e.ModeRevision <= c[of] {
 		return e.Mode != nil
@@ -74,7 +74,7 @@ func (c modelChanges) seen(e watchJSON) bool {
 }
 
 // drawEvent writes a report as text: one line, and the explanation below it.
-func drawEvent(w io.Writer, p cli.Painter, e watchJSON) {
+func drawEvent(w io.Writer, p cli.Painter, e WatchJSON) {
 	if e.Finding != nil && !e.Finding.Deadline.Time().IsZero() {
 		e.EventTime = view.JSONTime{} // it is that of the step that opened the deadline
 	}

@@ -1,4 +1,4 @@
-package main
+package watch
 
 import (
 	"slices"
@@ -12,7 +12,7 @@ import (
 // TestDeviationReader: a drill counts each deviation once, and no step that the
 // specification allows.
 func TestDeviationReader(t *testing.T) {
-	read := newDeviationReader()
+	read := NewDeviationReader()
 	var got []string
 	for _, r := range []*spexv1.Report{
 		{Seq: 1, Kind: typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, RunViolation: &typesv1.RunViolation{Explanation: "it was paid before"}},

@@ -1,0 +1,2 @@
+// Package watch has the command spex watch, which prints the reports of a cluster as they come.
+package watch
