@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
+	"github.com/spexio/spex/cmd/spex/internal/logs"
 	"github.com/spexio/spex/internal/long"
 )
 
@@ -97,7 +98,7 @@ func TestLogCheckAgreesWithReplay(t *testing.T) {
 			s.sh.mustRun(t, status, fields(replay)...)
 			return
 		}
-		checked := decodeOutput[logCheckJSON](s)
+		checked := decodeOutput[logs.LogCheckJSON](s)
 		if got := s.sh.run(t, fields(replay)...); got != status {
 			rt.Fatalf("replay ends with %d, log check with %d: %s", got, status, s.sh.stderr.String())
 		}

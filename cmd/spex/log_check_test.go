@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
+	"github.com/spexio/spex/cmd/spex/internal/logs"
 	"github.com/spexio/spex/internal/long"
 )
 
@@ -149,7 +150,7 @@ func TestExportsAreReadByTheirSpecification(t *testing.T) {
 			}
 			status := min(len(e.want), cli.ExitNo)
 			s.says(check, status)
-			checked := decodeOutput[logCheckJSON](s)
+			checked := decodeOutput[logs.LogCheckJSON](s)
 			got, last := "", ""
 			var deviating []string
 			for _, row := range s.rows("found.csv") {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/logs"
 )
 
 const smallLog = "Case ID,Activity,Timestamp,Owner\n7,order,2026-03-02 09:05,Ann\n7,pay,2026-03-13 14:00,Bob\n8,order,2026-03-04 10:15,Ann\n"
@@ -28,7 +29,7 @@ func TestLogInfo(t *testing.T) {
 	if notes := sh.stderr.String(); !strings.Contains(notes, `reading the case from "Case ID"`) {
 		t.Errorf("stderr %q", notes)
 	}
-	var info logInfoJSON
+	var info logs.LogInfoJSON
 	out = sh.mustRun(t, cli.ExitOK, "log", "info", path, "--from", "2026-03-03", "-o", "json")
 	if err := json.Unmarshal([]byte(out), &info); err != nil || info.Cases != 1 || info.Events != 1 {
 		t.Errorf("%v: %+v", err, info)
@@ -59,9 +60,9 @@ func TestLogInfoOfAnExport(t *testing.T) {
 			t.Errorf("no %q in %s", want, out)
 		}
 	}
-	var info logInfoJSON
+	var info logs.LogInfoJSON
 	err := json.Unmarshal([]byte(sh.mustRun(t, cli.ExitOK, append(args, "-o", "json")...)), &info)
-	if l := info.Lines; err != nil || l.Read != 7 || l.Used != 2 || len(l.Passed) != 5 || l.Passed[2] != (logPassedJSON{"where", 1, 5}) {
+	if l := info.Lines; err != nil || l.Read != 7 || l.Used != 2 || len(l.Passed) != 5 || l.Passed[2] != (logs.LogPassedJSON{Reason: "where", Count: 1, Line: 5}) {
 		t.Errorf("%v: %+v", err, l)
 	}
 	for _, wrong := range [][]string{{"--quotes", "single"}, {"--where", "!=x"}, {"--format", "yaml"}} {

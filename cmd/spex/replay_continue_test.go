@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/internal/instance"
+	"github.com/spexio/spex/cmd/spex/internal/logs"
 	"github.com/spexio/spex/internal/long"
 )
 
@@ -67,7 +68,7 @@ func TestReplayContinuesCases(t *testing.T) {
 			sh.stdin = logText(c.first)
 			s.says(replay, 0)
 			sh.stdin = logText(c.second)
-			var counts [2]conformanceCountsJSON
+			var counts [2]logs.ConformanceCountsJSON
 			for run := range counts {
 				s.says(replay, 3*min(len(c.refusal), 1), c.refusal)
 				counts[run] = parseReplay(t, sh.stdout.String()).Conformance

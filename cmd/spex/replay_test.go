@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/logs"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
@@ -59,9 +60,9 @@ func replayArgs(log string, more ...string) []string {
 	return append([]string{"replay", log, "--spec", "p", "--case", "case", "--activity", "activity", "--timestamp", "at", "-o", "json"}, more...)
 }
 
-func parseReplay(t *testing.T, out string) replayJSON {
+func parseReplay(t *testing.T, out string) logs.ReplayJSON {
 	t.Helper()
-	var r replayJSON
+	var r logs.ReplayJSON
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		t.Fatalf("%v in %q", err, out)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/drill"
 	"github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
+	"github.com/spexio/spex/cmd/spex/internal/logs"
 	"github.com/spexio/spex/cmd/spex/internal/model"
 	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
@@ -72,9 +73,9 @@ func commands(a *cli.App) []*cobra.Command {
 		instance.NewCommand(a),
 		model.NewCommand(a),
 		ingest.NewCommand(a),
-		newReplayCommand(a),
+		logs.NewReplayCommand(a),
 		instance.NewRefusedCommand(a),
-		newLogCommand(a),
+		logs.NewLogCommand(a),
 		newCheckCommand(a),
 		newDiffCommand(a),
 		newLTSCommand(a),

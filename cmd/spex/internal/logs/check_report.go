@@ -1,4 +1,4 @@
-package main
+package logs
 
 import (
 	"cmp"
@@ -13,8 +13,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// logCheckJSON is the result of checking an event log.
-type logCheckJSON struct {
+// LogCheckJSON is the result of checking an event log.
+type LogCheckJSON struct {
 	File            string `json:"file"`
 	Spec            string `json:"spec"`             // the name of the specification
 	Cases           int64  `json:"cases"`            // the sum of the next three
@@ -26,7 +26,7 @@ type logCheckJSON struct {
 	SequenceColumn  string `json:"sequence_column"`  // a column that would settle that order, or empty
 
 	Events          int64                 `json:"events"`           // those by conformance, and the unchecked ones
-	Conformance     conformanceCountsJSON `json:"conformance"`      // the checked events by conformance
+	Conformance     ConformanceCountsJSON `json:"conformance"`      // the checked events by conformance
 	UncheckedEvents int64                 `json:"unchecked_events"` // events that cannot be steps, and those after them in their cases
 	RepeatedStates  int64                 `json:"repeated_states"`  // with states alone, rows that repeat the state of their case; they are not events
 	Timeouts        int64                 `json:"timeouts"`         // how often a case waited longer than `timeouts` or `transition_timeout` allow
@@ -66,13 +66,13 @@ type findingGroupJSON struct {
 	Reason         string              `json:"reason"`           // what is wrong with it
 }
 
-func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) logCheckJSON {
+func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) LogCheckJSON {
 	e, columns := s.Events, log.Columns()
-	out := logCheckJSON{
+	out := LogCheckJSON{
 		File: path, Spec: c.definition.GetName(), Cases: s.Cases, ConformingCases: s.Conforming, DeviatingCases: s.Deviating, IncompleteCases: s.Incomplete,
 		AdoptedCases: s.Adopted, TiedCases: s.Tied, SequenceColumn: log.SequenceColumn(),
 		Events: e.OK + e.New + e.Unclear + e.Forbidden + e.Refused, UncheckedEvents: e.Refused, RepeatedStates: s.Repeats.Count,
-		Conformance: conformanceCountsJSON{OK: e.OK, New: e.New, Unclear: e.Unclear, Forbidden: e.Forbidden},
+		Conformance: ConformanceCountsJSON{OK: e.OK, New: e.New, Unclear: e.Unclear, Forbidden: e.Forbidden},
 		Timeouts:    s.Findings[logcheck.Timeout], OtherFindings: s.Ungrouped, Rules: []replayRuleJSON{},
 		Reading: logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp, Sequence: columns.Sequence},
 		Lines:   linesToJSON(log.Counts()), Notes: log.Notes(),
@@ -97,7 +97,7 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) l
 	return out
 }
 
-func (c *logCheck) draw(w io.Writer, p cli.Painter, l *logCheckJSON, log *eventlog.Log) {
+func (c *logCheck) draw(w io.Writer, p cli.Painter, l *LogCheckJSON, log *eventlog.Log) {
 	style := cli.Good
 	if l.DeviatingCases > 0 {
 		style = cli.Bad
@@ -143,7 +143,7 @@ func joinCounts(counts ...count) string {
 }
 
 // drawFindingGroups writes the most frequent kinds of findings. unit is what a line of the file is called.
-func drawFindingGroups(w io.Writer, p cli.Painter, l *logCheckJSON, unit string) {
+func drawFindingGroups(w io.Writer, p cli.Painter, l *LogCheckJSON, unit string) {
 	const most = 20 // of the deviations, and of what was not checked
 	if len(l.Findings) == 0 {
 		return

@@ -1,4 +1,4 @@
-package main
+package logs
 
 import (
 	"context"
@@ -174,9 +174,9 @@ func pause(ctx context.Context, d time.Duration) bool {
 }
 
 // summary returns the counts so far.
-func (r *replayer) summary(took time.Duration) replayJSON {
+func (r *replayer) summary(took time.Duration) ReplayJSON {
 	repeats := r.repeats.get().Count
-	out := replayJSON{
+	out := ReplayJSON{
 		Cases:                    r.cases.Load(),
 		Events:                   r.events.Load() - repeats,
 		RepeatedStates:           repeats,
@@ -189,7 +189,7 @@ func (r *replayer) summary(took time.Duration) replayJSON {
 		Seconds:                  cli.Round3(took.Seconds()),
 		Timeouts:                 int64(len(r.findings.timeouts.list()) + r.findings.timeouts.hidden()),
 		Rules:                    cli.MapSlice(r.findings.rules, func(r *replayRuleJSON) replayRuleJSON { return *r }),
-		Conformance:              conformanceCountsJSON{OK: r.fine.Load(), New: r.unseen.Load(), Unclear: r.unclear.Load(), Forbidden: r.forbidden.Load()},
+		Conformance:              ConformanceCountsJSON{OK: r.fine.Load(), New: r.unseen.Load(), Unclear: r.unclear.Load(), Forbidden: r.forbidden.Load()},
 	}
 	out.Conformance.Pending = out.Events - out.Errors - out.Conformance.OK - out.Conformance.deviating()
 	if took > 0 {
@@ -198,7 +198,7 @@ func (r *replayer) summary(took time.Duration) replayJSON {
 	return out
 }
 
-func (c conformanceCountsJSON) deviating() int64 { return c.New + c.Unclear + c.Forbidden }
+func (c ConformanceCountsJSON) deviating() int64 { return c.New + c.Unclear + c.Forbidden }
 
 // progress returns the line that a terminal shows while the replay runs.
 func (r *replayer) progress(took time.Duration) string {

@@ -1,4 +1,4 @@
-package main
+package logs
 
 import (
 	"cmp"
@@ -109,7 +109,7 @@ func (f *replayFindings) noteTimeouts(a *cli.App) {
 }
 
 // violatedRules returns how many rules were broken or overdue.
-func (r replayJSON) violatedRules() (n int) {
+func (r ReplayJSON) violatedRules() (n int) {
 	for _, rule := range r.Rules {
 		if rule.Broken+rule.Overdue > 0 {
 			n++

@@ -1,4 +1,4 @@
-package main
+package logs
 
 import (
 	"fmt"
@@ -14,7 +14,8 @@ import (
 	"github.com/spexio/spex/internal/eventlog"
 )
 
-func newLogCommand(a *cli.App) *cobra.Command {
+// NewLogCommand returns the command spex log.
+func NewLogCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "log COMMAND",
 		Short: "Check and inspect event logs",
@@ -65,9 +66,9 @@ func showLog(a *cli.App, path string, f *logfile.Flags) error {
 	return nil
 }
 
-func logToJSON(path string, log *eventlog.Log, s *eventlog.Summary) logInfoJSON {
+func logToJSON(path string, log *eventlog.Log, s *eventlog.Summary) LogInfoJSON {
 	columns := log.Columns()
-	out := logInfoJSON{
+	out := LogInfoJSON{
 		File: path, Cases: s.Cases, Events: s.Events, First: view.JSONTime(s.First), Last: view.JSONTime(s.Last),
 		Columns:      logColumnsJSON{columns.Case, columns.Activity, columns.Timestamp, columns.State, columns.FromState, columns.Sequence},
 		OtherColumns: append([]string{}, log.OtherColumns()...),
@@ -85,14 +86,14 @@ func logToJSON(path string, log *eventlog.Log, s *eventlog.Summary) logInfoJSON 
 }
 
 func linesToJSON(c eventlog.Counts) logLinesJSON {
-	out := logLinesJSON{Unit: c.Unit, Read: c.Read, Used: c.Used, Passed: []logPassedJSON{}}
+	out := logLinesJSON{Unit: c.Unit, Read: c.Read, Used: c.Used, Passed: []LogPassedJSON{}}
 	for _, p := range c.Passed {
-		out.Passed = append(out.Passed, logPassedJSON{string(p.Reason), p.Count, p.Line})
+		out.Passed = append(out.Passed, LogPassedJSON{string(p.Reason), p.Count, p.Line})
 	}
 	return out
 }
 
-func drawLog(w io.Writer, p cli.Painter, l *logInfoJSON, counts eventlog.Counts) {
+func drawLog(w io.Writer, p cli.Painter, l *LogInfoJSON, counts eventlog.Counts) {
 	t := cli.NewTable("LOG", l.File)
 	for _, row := range [][2]string{
 		{"read", counts.String()},

@@ -1,12 +1,12 @@
-package main
+package logs
 
 import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 )
 
-// replayJSON is the summary of replay. Events is the sum of OK, the two kinds of deviations, Pending
+// ReplayJSON is the summary of replay. Events is the sum of OK, the two kinds of deviations, Pending
 // and Errors.
-type replayJSON struct {
+type ReplayJSON struct {
 	Cases                    int64   `json:"cases"`                      // cases in the log
 	Events                   int64   `json:"events"`                     // the sum of the next five; initialisations are not events
 	OK                       int64   `json:"ok"`                         // stored events with this verdict, also from earlier runs
@@ -18,15 +18,15 @@ type replayJSON struct {
 	Seconds                  float64 `json:"seconds"`
 	EventsPerSecond          float64 `json:"events_per_second"` // of stored events
 
-	Conformance conformanceCountsJSON `json:"conformance"` // the stored events by conformance
+	Conformance ConformanceCountsJSON `json:"conformance"` // the stored events by conformance
 	Timeouts    int64                 `json:"timeouts"`    // how often a case waited longer than `timeouts` or `transition_timeout` allow, by the times of the log
 	Rules       []replayRuleJSON      `json:"rules"`       // the rules of the specification
 
 	RepeatedStates int64 `json:"repeated_states"` // with states alone, rows that repeat the state of their case; they are not events
 }
 
-// conformanceCountsJSON counts steps by conformance.
-type conformanceCountsJSON struct {
+// ConformanceCountsJSON counts steps by conformance.
+type ConformanceCountsJSON struct {
 	OK        int64 `json:"ok"`        // allowed, or accepted
 	New       int64 `json:"new"`       // allowed, and not in the sealed model
 	Unclear   int64 `json:"unclear"`   // the model is not enough to tell
@@ -34,8 +34,8 @@ type conformanceCountsJSON struct {
 	Pending   int64 `json:"pending"`   // not judged at the end, or so long ago that the verdict is not kept
 }
 
-// logInfoJSON describes an event log.
-type logInfoJSON struct {
+// LogInfoJSON describes an event log.
+type LogInfoJSON struct {
 	File         string            `json:"file"`
 	Cases        int               `json:"cases"`         // the number of cases
 	Events       int               `json:"events"`        // the number of events
@@ -56,11 +56,11 @@ type logLinesJSON struct {
 	Unit   string          `json:"unit"`        // what is counted: line (CSV), row (workbook), record (JSON) or event (XES)
 	Read   int             `json:"read"`        // how many were read
 	Used   int             `json:"used"`        // those that are events or beginnings of the selected cases
-	Passed []logPassedJSON `json:"passed_over"` // the others, by reason
+	Passed []LogPassedJSON `json:"passed_over"` // the others, by reason
 }
 
-// logPassedJSON counts the lines of a log that were passed over for one reason.
-type logPassedJSON struct {
+// LogPassedJSON counts the lines of a log that were passed over for one reason.
+type LogPassedJSON struct {
 	Reason string `json:"reason"`     // header, empty, continuation, remark, no_case, no_activity, bad, misplaced, where, lifecycle or not_selected
 	Count  int    `json:"count"`      // how many
 	Line   int    `json:"first_line"` // the line of the first one; 0 if it is not known

@@ -1,4 +1,4 @@
-package main
+package logs
 
 import (
 	"errors"
@@ -42,7 +42,8 @@ type replayFlags struct {
 	continues   bool
 }
 
-func newReplayCommand(a *cli.App) *cobra.Command {
+// NewReplayCommand returns the command spex replay.
+func NewReplayCommand(a *cli.App) *cobra.Command {
 	var f replayFlags
 	cmd := &cobra.Command{
 		Use:   "replay LOG",
@@ -157,7 +158,7 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 }
 
 // reportReplay shows the summary and returns an error if the exit status must not be 0.
-func reportReplay(a *cli.App, r *replayer, log *eventlog.Log, out replayJSON, f replayFlags, runErr error) error {
+func reportReplay(a *cli.App, r *replayer, log *eventlog.Log, out ReplayJSON, f replayFlags, runErr error) error {
 	for _, problem := range r.problems.list() {
 		a.Notef("%s", problem)
 	}
@@ -203,7 +204,7 @@ func reportReplay(a *cli.App, r *replayer, log *eventlog.Log, out replayJSON, f 
 	return nil
 }
 
-func drawReplay(w io.Writer, p cli.Painter, r replayJSON, specName string, timed bool) {
+func drawReplay(w io.Writer, p cli.Painter, r ReplayJSON, specName string, timed bool) {
 	number := view.CountCell[int64]
 	t := cli.NewTable("REPLAYED", specName)
 	t.Right[1] = true
