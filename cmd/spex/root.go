@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/cluster"
 	"github.com/spexio/spex/cmd/spex/drill"
+	"github.com/spexio/spex/cmd/spex/internal/compare"
 	"github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
@@ -76,9 +77,9 @@ func commands(a *cli.App) []*cobra.Command {
 		logs.NewReplayCommand(a),
 		instance.NewRefusedCommand(a),
 		logs.NewLogCommand(a),
-		newCheckCommand(a),
-		newDiffCommand(a),
-		newLTSCommand(a),
+		compare.NewCheckCommand(a),
+		compare.NewDiffCommand(a),
+		compare.NewLTSCommand(a),
 		model.NewDeviationsCommand(a),
 		watch.NewCommand(a),
 		cluster.NewCommand(a),

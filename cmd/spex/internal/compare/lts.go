@@ -1,9 +1,11 @@
-package main
+package compare
 
 import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +18,8 @@ import (
 	"github.com/spexio/spex/lts/ltsfile"
 )
 
-func newLTSCommand(a *cli.App) *cobra.Command {
+// NewLTSCommand returns the command spex lts.
+func NewLTSCommand(a *cli.App) *cobra.Command {
 	var drawn systemOptions
 	draw := look.NewSystemDrawCommand(a, func(path string) (*lts.System, error) {
 		f, err := loadSystem(path, drawn)
@@ -290,4 +293,26 @@ func newLTSDotCommand(a *cli.App) *cobra.Command {
 	}
 	systemFlags(cmd, &systems)
 	return cmd
+}
+
+// wantsSpec reports whether the result for a path is a specification in YAML.
+func (f *outputFlags) wantsSpec(path string) bool {
+	ext := strings.ToLower(filepath.Ext(path))
+	return strings.EqualFold(f.to, "yaml") || f.to == "" && (ext == ".yaml" || ext == ".yml")
+}
+
+// writeSpec writes the system from the file source as a specification.
+func writeSpec(a *cli.App, source, path string, system *lts.System) error {
+	s, err := inputs.SpecOfSystem(source, system)
+	if err != nil {
+		return err
+	}
+	text, err := s.YAML()
+	if err != nil {
+		return err
+	}
+	if path == inputs.Stdio {
+		return a.WriteDocument(func(w io.Writer) error { _, err := w.Write(text); return err })
+	}
+	return atomicfile.WriteFile(path, text, 0o644)
 }

@@ -1,4 +1,4 @@
-package main
+package compare
 
 import (
 	"context"
@@ -18,7 +18,8 @@ import (
 // defaultModelDir is where the Elixir library keeps its models.
 const defaultModelDir = "spex_impl_models"
 
-func newCheckCommand(a *cli.App) *cobra.Command {
+// NewCheckCommand returns the command spex check.
+func NewCheckCommand(a *cli.App) *cobra.Command {
 	var specDirs []string
 	var strict bool
 	var name, pictures string

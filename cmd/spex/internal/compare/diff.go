@@ -1,4 +1,4 @@
-package main
+package compare
 
 import (
 	"fmt"
@@ -93,7 +93,8 @@ func reportFlagsOf(cmd *cobra.Command) *reportFlags {
 	return f
 }
 
-func newDiffCommand(a *cli.App) *cobra.Command {
+// NewDiffCommand returns the command spex diff.
+func NewDiffCommand(a *cli.App) *cobra.Command {
 	e := equivalenceValue(lts.Branching)
 	how := choiceValue{value: explainAuto, choices: []string{explainAuto, explainNone, explainFull}}
 	var systems systemOptions
