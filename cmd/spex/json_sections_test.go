@@ -60,7 +60,7 @@ var jsonCommands = []jsonSection{
 	{"backup create, backup verify", "backup.ResultJSON", ""},
 	{"backup list", "[]backup.ResultJSON", "The oldest comes first."},
 	{"restore", "backup.RestoreJSON", "After `--cancel` the fields of the backup are empty."},
-	{"server", "main.readyJSON", "It is one line, written when the node is ready."},
+	{"server", "serve.readyJSON", "It is one line, written when the node is ready."},
 	{"cluster status", "cluster.StatusJSON", ""},
 	{"cluster plan", "cluster.PlanJSON", "With `--wait` it is the plan once nothing is left to move."},
 	{"cluster drain, cluster activate, cluster decommission, cluster remove", "cluster.NodeChangeJSON", ""},

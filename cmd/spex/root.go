@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
 	"github.com/spexio/spex/cmd/spex/internal/model"
+	"github.com/spexio/spex/cmd/spex/internal/serve"
 	"github.com/spexio/spex/cmd/spex/internal/spec"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
 	"github.com/spexio/spex/cmd/spex/notify"
@@ -88,9 +89,9 @@ func commands(a *cli.App) []*cobra.Command {
 		drill.NewCommand(a, watch.NewDeviationReader()),
 		access.NewTokenCommand(a),
 		access.NewChangesCommand(a),
-		newServerCommand(a, version),
+		serve.NewServerCommand(a, version),
 		access.NewCertCommand(a),
-		newDevCommand(a, version),
+		serve.NewDevCommand(a, version),
 		cluster.NewRecoverCommand(a),
 		backup.NewCommand(a), backup.NewRestoreCommand(a),
 		newVersionCommand(a),

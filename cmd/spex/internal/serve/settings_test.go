@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"os"
@@ -16,7 +16,7 @@ func TestNullIsNoSetting(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := &cli.App{Env: func(string) string { return "" }}
-	cmd := newServerCommand(a, "")
+	cmd := NewServerCommand(a, "")
 	if err := loadSettings(a, cmd, file); err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestSettingsAreReadWholeOrRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := &cli.App{Env: func(string) string { return "" }}
-		cmd := newServerCommand(a, "")
+		cmd := NewServerCommand(a, "")
 		err := loadSettings(a, cmd, file)
 		if c.flag == "" {
 			if err == nil || !strings.Contains(err.Error(), c.want) {
@@ -65,7 +65,7 @@ func TestSettingsAreReadWholeOrRefused(t *testing.T) {
 			t.Errorf("%q: %s, %v, want %s", c.text, got, err, c.want)
 		}
 	}
-	if err := newServerCommand(&cli.App{}, "").ParseFlags([]string{"--config", "auth.yaml", "--config", "node.yaml"}); err == nil {
+	if err := NewServerCommand(&cli.App{}, "").ParseFlags([]string{"--config", "auth.yaml", "--config", "node.yaml"}); err == nil {
 		t.Error("the first of two files is ignored")
 	}
 }

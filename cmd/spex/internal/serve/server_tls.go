@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"github.com/spf13/pflag"

@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"os"
@@ -15,7 +15,7 @@ import (
 // TestSystemdUnit: systemd understands every line of the unit, starts a server again that has ended, and
 // gives it the time that it needs to stop.
 func TestSystemdUnit(t *testing.T) {
-	unit, err := os.ReadFile("../../deploy/systemd/spex.service")
+	unit, err := os.ReadFile("../../../../deploy/systemd/spex.service")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"cmp"
@@ -76,7 +76,8 @@ type serverOptions struct {
 // maxStopDelay bounds --stop-delay.
 const maxStopDelay = 10 * time.Minute
 
-func newServerCommand(a *cli.App, version string) *cobra.Command {
+// NewServerCommand returns the command spex server. version is that of the program.
+func NewServerCommand(a *cli.App, version string) *cobra.Command {
 	o := &serverOptions{version: version}
 	cmd := &cobra.Command{
 		Use:   "server",

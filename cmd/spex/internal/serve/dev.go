@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"context"
@@ -43,7 +43,8 @@ type devOptions struct {
 	version string
 }
 
-func newDevCommand(a *cli.App, version string) *cobra.Command {
+// NewDevCommand returns the command spex dev. version is that of the program.
+func NewDevCommand(a *cli.App, version string) *cobra.Command {
 	o := &devOptions{version: version}
 	cmd := &cobra.Command{
 		Use:   "dev",
