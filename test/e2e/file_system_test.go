@@ -108,12 +108,12 @@ func TestFewOpenFiles(t *testing.T) {
 		runThrough(t, nd, fmt.Sprintf("ulimit -n %d && exec", limit))
 		s.start(nd)
 		select {
-		case <-nd.done:
+		case <-nd.Done():
 		case <-nd.ready:
 			t.Fatalf("the server runs with %d files", limit)
 		}
-		if log := s.logText(nd); nd.err == nil || !strings.Contains(log, want) || !strings.Contains(log, "LimitNOFILE") {
-			t.Fatalf("the server has ended with %v, and does not say %q:\n%s", nd.err, want, log)
+		if log := s.logText(nd); nd.Err() == nil || !strings.Contains(log, want) || !strings.Contains(log, "LimitNOFILE") {
+			t.Fatalf("the server has ended with %v, and does not say %q:\n%s", nd.Err(), want, log)
 		}
 	}
 	refused(300, "may open 300 files, but its 32 shards need at least 320")
