@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/shardparts"
+	"github.com/spexio/spex/internal/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -64,8 +65,8 @@ func (r *restorer) readBack(ctx context.Context, slots *cover, shard uint32) (ta
 		case err != nil && (!errors.Is(err, errAgain) || attempt == attempts):
 			return seen, fmt.Errorf("read shard %d to compare it with the backup: %w", shard, err)
 		}
-		if err := pause(ctx, 100*time.Millisecond<<attempt); err != nil {
-			return seen, err
+		if signal.Sleep(ctx, 100*time.Millisecond<<attempt) != nil {
+			return seen, context.Cause(ctx)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/shardparts"
+	"github.com/spexio/spex/internal/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"
 )
@@ -169,23 +170,14 @@ func (b *creator) copyAll(ctx context.Context) error {
 	return nil
 }
 
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // copy adds the state of a shard, or of the catalog, to the backup, and returns its slots.
 func (b *creator) copy(ctx context.Context, shard uint32) (fsm.Slots, error) {
 	for attempt := 1; ; attempt++ {
 		slots, err := b.copyOnce(ctx, shard)
 		switch {
 		case errors.Is(err, errLoading) && attempt < attempts:
-			if err := pause(ctx, time.Second); err != nil {
-				return slots, err
+			if signal.Sleep(ctx, time.Second) != nil {
+				return slots, context.Cause(ctx)
 			}
 		case !errors.Is(err, errAgain) || attempt == attempts:
 			return slots, err

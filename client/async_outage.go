@@ -9,6 +9,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -115,7 +116,7 @@ func (q *asyncQueue) probeForOutage() {
 		}
 		o.change(func() { o.silent = !there && o.answers.Load() == answers })
 		for answers = o.answers.Load(); ; answers = o.answers.Load() {
-			if sleep(q.ctx, lifeAfter); o.answers.Load() == answers || q.ctx.Err() != nil || len(q.room) < cap(q.room)/8 {
+			if _ = signal.Sleep(q.ctx, lifeAfter); o.answers.Load() == answers || q.ctx.Err() != nil || len(q.room) < cap(q.room)/8 {
 				break
 			}
 		}

@@ -3,6 +3,8 @@ package client
 import (
 	"errors"
 	"time"
+
+	"github.com/spexio/spex/internal/signal"
 )
 
 const (
@@ -74,7 +76,7 @@ func (q *asyncQueue) gotThroughLocked(chain *asyncChain) {
 // retryWaiting lets instances try again for as long as some wait.
 func (q *asyncQueue) retryWaiting() {
 	for w, more := &q.waiting, true; more; {
-		sleep(q.ctx, asyncPause)
+		_ = signal.Sleep(q.ctx, asyncPause)
 		q.mu.Lock()
 		if q.ctx.Err() == nil {
 			q.retryLocked(max(1, q.opts.Workers/4) - w.trying)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/conformance/fill"
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -173,7 +174,7 @@ func (c *Client) afterAttempt(ctx context.Context, p *progress, ep *endpoint, se
 	}
 	wait := c.backoff(p.attempts - 1)
 	c.opts.Logger.Debug("a call failed; the client will try again", "call", p.name, "address", ep.address, "attempt", p.attempts, "wait", wait, "error", e)
-	sleep(ctx, wait)
+	_ = signal.Sleep(ctx, wait)
 	return true, nil
 }
 
@@ -269,21 +270,7 @@ func (c *Client) backoff(n int) time.Duration {
 
 // pauseForVerdict waits before the n-th request for a pending verdict.
 func (c *Client) pauseForVerdict(ctx context.Context, n int) {
-	if sleep(ctx, c.backoff(n)); ctx.Err() == nil {
+	if _ = signal.Sleep(ctx, c.backoff(n)); ctx.Err() == nil {
 		c.stats.polls.Add(1)
-	}
-}
-
-// sleep waits for d or the end of ctx.
-func sleep(ctx context.Context, d time.Duration) {
-	// No timer for no wait: under testing/synctest, a select on one that has expired can crash the race detector.
-	if d <= 0 {
-		return
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }

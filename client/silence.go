@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
+
+	"github.com/spexio/spex/internal/signal"
 )
 
 const (
@@ -45,7 +47,7 @@ func (p *pool) watch(ctx context.Context, ep *endpoint, end func()) (stop func()
 	timer := time.AfterFunc(lifeAfter, func() {
 		defer close(done)
 		for p.alive(ctx, ep) {
-			if sleep(ctx, lifeAfter); ctx.Err() != nil {
+			if _ = signal.Sleep(ctx, lifeAfter); ctx.Err() != nil {
 				return
 			}
 		}
@@ -120,7 +122,7 @@ func (p *pool) runProbe(ep *endpoint, l *probe) {
 		if alive {
 			return
 		}
-		if sleep(p.ctx, lifeAgain); p.ctx.Err() != nil {
+		if _ = signal.Sleep(p.ctx, lifeAgain); p.ctx.Err() != nil {
 			return
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -42,7 +43,7 @@ func (w *timeoutWatch) run(ctx context.Context) {
 			w.cursor = "" // the cursor comes from another cluster
 		}
 		w.logger.Info("the watch of timeouts has ended; the manager will open a new one", "wait", pause, "error", err)
-		sleep(ctx, pause)
+		_ = signal.Sleep(ctx, pause)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/internal/conformance/fill"
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -218,7 +219,7 @@ func (w *watcher) run(ctx context.Context) error {
 		wait := w.c.backoff(failures)
 		failures++
 		w.c.opts.Logger.Info("the connection of a watch has ended; the client will open a new one", "address", ep.address, "wait", wait, "error", err)
-		sleep(ctx, wait)
+		_ = signal.Sleep(ctx, wait)
 	}
 }
 

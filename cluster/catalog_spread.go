@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/signal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -26,7 +27,7 @@ func (n *Node) awaitSpread(ctx context.Context, index uint64) {
 			continue
 		}
 		work.Go(func() {
-			for pause := time.Millisecond; n.lacksIndex(ctx, m.ID, index) && sleep(ctx, pause) == nil; {
+			for pause := time.Millisecond; n.lacksIndex(ctx, m.ID, index) && signal.Sleep(ctx, pause) == nil; {
 				pause = min(2*pause, spreadPatience/20)
 			}
 		})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/signal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"
@@ -70,7 +71,7 @@ func (p *purger) run(ctx context.Context) {
 		return
 	}
 	var before map[uint32]replicaMark
-	for idle := time.Now(); sleep(ctx, purgeEvery) == nil; {
+	for idle := time.Now(); signal.Sleep(ctx, purgeEvery) == nil; {
 		marks := p.openMarks()
 		settled := maps.Equal(marks, before)
 		before = marks
@@ -84,7 +85,7 @@ func (p *purger) run(ctx context.Context) {
 			p.mu.Unlock()
 			if err != nil && ctx.Err() == nil {
 				p.node.log.Warn("could not remove erased instances from all files yet; the node tries again", "error", err)
-				_ = sleep(ctx, purgeDelay) // the loop ends with ctx
+				_ = signal.Sleep(ctx, purgeDelay) // the loop ends with ctx
 			}
 		}
 		idle = time.Now()

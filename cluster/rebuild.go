@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/failpoint"
 	"github.com/spexio/spex/internal/filesys"
+	"github.com/spexio/spex/internal/signal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard/store"
 )
@@ -50,7 +51,7 @@ func (set *replicaSet) mendLoop(ctx context.Context) {
 				set.node.log.Warn("the replica of the shard cannot be rebuilt yet; the node tries again", "shard", id, "error", err)
 			}
 		}
-		if sleep(ctx, pause) != nil {
+		if signal.Sleep(ctx, pause) != nil {
 			return
 		}
 		pause = min(2*pause, lastMend)

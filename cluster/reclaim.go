@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spexio/spex/internal/signal"
 	"github.com/spexio/spex/internal/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -73,7 +74,7 @@ func newReclaimer(node reclaimNode) *reclaimer {
 
 func (r *reclaimer) run(ctx context.Context) {
 	var before int64
-	for look, idle := reclaimLook, time.Now(); sleep(ctx, look) == nil; {
+	for look, idle := reclaimLook, time.Now(); signal.Sleep(ctx, look) == nil; {
 		level := r.level()
 		short := level > typesv1.SpaceLevel_SPACE_LEVEL_OK
 		if look = purgeEvery; !short {

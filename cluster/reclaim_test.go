@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -28,7 +29,7 @@ func (s *fakeState) Unswept() bool  { return s.unswept.Load() }
 func (s *fakeState) Purge(ctx context.Context) error {
 	removed := s.Removed()
 	s.purges.Add(1)
-	if _ = sleep(ctx, time.Minute); s.fails.Load() {
+	if _ = signal.Sleep(ctx, time.Minute); s.fails.Load() {
 		return syscall.ENOSPC
 	}
 	s.removed.Add(-removed)

@@ -162,7 +162,7 @@ func (set *replicaSet) openReplica(id uint32) {
 // awaitReplica waits until a shard is open on this node. It returns nil if the shard is refused, or ctx ends first.
 func (set *replicaSet) awaitReplica(ctx context.Context, id uint32) *replica {
 	for pause := time.Millisecond; ; pause = min(2*pause, shortPause) {
-		if r, refused := set.get(id); r != nil || refused != nil || sleep(ctx, pause) != nil {
+		if r, refused := set.get(id); r != nil || refused != nil || signal.Sleep(ctx, pause) != nil {
 			return r
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
@@ -127,7 +128,7 @@ func (r *replica) finishSplit(ctx context.Context, origin *statev1.Split) {
 			failpoint.Hit("cluster/split-finished")
 			return
 		}
-		if sleep(ctx, pause) != nil {
+		if signal.Sleep(ctx, pause) != nil {
 			return
 		}
 		r.log.Info("the new shard serves, but could not record that in the catalog yet; the node tries again", "error", err)

@@ -46,7 +46,7 @@ func (r *replica) syncLoop(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if !idle && sleep(ctx, syncPause) != nil {
+		if !idle && signal.Sleep(ctx, syncPause) != nil {
 			return
 		}
 		idle = false

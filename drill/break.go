@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -88,7 +89,7 @@ func (w *Workload) Inject(ctx context.Context, b Breaker, s Schedule) ([]Fault, 
 		return nil, fmt.Errorf("drill: nothing was broken: %w", err)
 	}
 	for n := 0; s.Count == 0 || n < s.Count; n++ {
-		if pause(ctx, s.Settle); ctx.Err() != nil {
+		if _ = signal.Sleep(ctx, s.Settle); ctx.Err() != nil {
 			break
 		}
 		st, _ := w.status(ctx) // the planner also works without a status
@@ -109,7 +110,7 @@ func (w *Workload) Inject(ctx context.Context, b Breaker, s Schedule) ([]Fault, 
 // awaitLoad waits for the first acknowledged write.
 func (w *Workload) awaitLoad(ctx context.Context) {
 	for w.Acknowledged() == 0 && ctx.Err() == nil {
-		pause(ctx, wholePause)
+		_ = signal.Sleep(ctx, wholePause)
 	}
 }
 
@@ -194,7 +195,7 @@ func (w *Workload) awaitWhole(ctx context.Context, patience time.Duration) error
 				return nil
 			}
 		}
-		if pause(wait, wholePause); ctx.Err() != nil {
+		if _ = signal.Sleep(wait, wholePause); ctx.Err() != nil {
 			return nil
 		} else if wait.Err() != nil {
 			return fmt.Errorf("the cluster is not whole after %s: %s", patience, why)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -76,7 +77,7 @@ func (w *Workload) readSettled(ctx context.Context, c *client.Client, id string)
 		if o.Outcome == OK && !pending {
 			return o.Answer, nil
 		}
-		if pause(ctx, finalPause); ctx.Err() != nil {
+		if _ = signal.Sleep(ctx, finalPause); ctx.Err() != nil {
 			if o.Outcome == OK {
 				return o.Answer, nil
 			}
@@ -99,7 +100,7 @@ func (w *Workload) listAll(ctx context.Context, own map[string]Answer) (listed m
 		if why == "" {
 			return listed, ""
 		}
-		if pause(ctx, finalPause); ctx.Err() != nil {
+		if _ = signal.Sleep(ctx, finalPause); ctx.Err() != nil {
 			return nil, why
 		}
 	}
@@ -118,7 +119,7 @@ func (w *Workload) compareReplicas(ctx context.Context) (odd, missing []string) 
 				return odd, nil
 			}
 		}
-		if pause(ctx, finalPause); ctx.Err() != nil {
+		if _ = signal.Sleep(ctx, finalPause); ctx.Err() != nil {
 			return nil, missing
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/spexio/spex/internal/signal"
 )
 
 // splitLead bounds the time between the request for more shards and the fault that follows it. A split takes about as
@@ -51,7 +53,7 @@ func (w *Workload) splitBefore(ctx context.Context, s Schedule, n int, rng *rand
 	if err := w.askForShards(ctx, have+more, s.Patience); err != nil {
 		return fmt.Errorf("drill: split to %d shards: %w", have+more, err)
 	}
-	pause(ctx, time.Duration(rng.Int64N(int64(splitLead))))
+	_ = signal.Sleep(ctx, time.Duration(rng.Int64N(int64(splitLead))))
 	return nil
 }
 

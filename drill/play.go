@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/signal"
 )
 
 // maxUnknown is the number of unknown outcomes after which a group goes on to the next
@@ -82,7 +83,7 @@ func (p *player) play(ctx context.Context) {
 			p.target, p.sent, p.index = in, nil, 0
 		}
 		p.makeCall(ctx, in)
-		pause(ctx, time.Duration(p.rng.Int64N(int64(p.w.cfg.Think)+1)))
+		_ = signal.Sleep(ctx, time.Duration(p.rng.Int64N(int64(p.w.cfg.Think)+1)))
 	}
 }
 
@@ -207,14 +208,4 @@ func (p *player) read(ctx context.Context, in *target, kind Kind) {
 		in.seq.Store(o.Answer.Seq)
 	}
 	p.w.add(o)
-}
-
-// pause waits for d or the end of ctx.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

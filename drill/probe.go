@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/signal"
 )
 
 // maxProbeTries limits how many identifiers the workload tries for each shard until one
@@ -27,7 +28,7 @@ func (w *Workload) probe(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	found := map[uint32]bool{}
-	for n, covered, shards := 0, 0, w.shards(ctx, c); ctx.Err() == nil; pause(ctx, w.cfg.ProbeEvery) {
+	for n, covered, shards := 0, 0, w.shards(ctx, c); ctx.Err() == nil; _ = signal.Sleep(ctx, w.cfg.ProbeEvery) {
 		if shards = max(shards, int(w.highestShard.Load())); shards == covered {
 			continue
 		}
@@ -53,7 +54,7 @@ func (w *Workload) shards(ctx context.Context, c *client.Client) int {
 		if err == nil {
 			return len(st.GetShards())
 		}
-		pause(ctx, w.cfg.ProbeEvery)
+		_ = signal.Sleep(ctx, w.cfg.ProbeEvery)
 	}
 	return 0
 }
@@ -77,7 +78,7 @@ func (w *Workload) probeInit(ctx context.Context, c *client.Client, number int) 
 // acknowledges it. When a split moves the instance, it goes on with another one.
 func (w *Workload) probeShard(ctx context.Context, c *client.Client, first Operation) {
 	for n, moved := 1, false; ctx.Err() == nil; n++ {
-		pause(ctx, w.cfg.ProbeEvery)
+		_ = signal.Sleep(ctx, w.cfg.ProbeEvery)
 		for tries := maxProbeTries * w.highestShard.Load(); (moved || n%w.cfg.ProbeSteps == 0) && tries > 0 && ctx.Err() == nil; tries-- {
 			if o := w.probeInit(ctx, c, first.Client); o.Outcome == OK && o.Answer.Shard == first.Answer.Shard {
 				first = o
@@ -92,7 +93,7 @@ func (w *Workload) probeShard(ctx context.Context, c *client.Client, first Opera
 				moved = done.Answer.Shard != first.Answer.Shard
 				break
 			}
-			pause(ctx, min(w.cfg.ProbeEvery, 50*time.Millisecond))
+			_ = signal.Sleep(ctx, min(w.cfg.ProbeEvery, 50*time.Millisecond))
 		}
 	}
 }

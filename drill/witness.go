@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -42,7 +43,7 @@ func (w *Workload) neverMissed(ctx context.Context, node string) bool {
 			}
 			answers++
 		}
-		pause(ctx, wholePause)
+		_ = signal.Sleep(ctx, wholePause)
 	}
 	return answers > 0
 }

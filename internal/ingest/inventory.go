@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -91,7 +92,7 @@ func (p sink) visit(ctx context.Context, specs []string, where string, f func(*s
 		}
 		if p.noteWait(lanes, outage); outage == nil {
 			specs = specs[1:]
-		} else if !sleep(ctx, retryEvery) {
+		} else if signal.Sleep(ctx, retryEvery) != nil {
 			return ctx.Err()
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -130,7 +131,7 @@ func (p *Pipeline) run(ctx context.Context) error {
 		case <-p.failed.Done():
 			stop()
 		case <-reading.Done():
-			if sleep(p.failed, stopPatience) {
+			if signal.Sleep(p.failed, stopPatience) == nil {
 				p.fail(errGaveUp)
 			}
 		}
@@ -250,14 +251,4 @@ func (p *Pipeline) badRecord(at string, why error) error {
 	}
 	p.Log.Warn("skipped a bad record", args...)
 	return nil
-}
-
-// sleep reports whether d has passed before the end of ctx.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

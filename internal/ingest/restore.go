@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/spexio/spex/internal/signal"
 )
 
 // recogniseEvery is how often a run asks which cluster it talks to. Steps are sent only on a recent answer.
@@ -35,7 +37,7 @@ func (p *Pipeline) recognise(ctx context.Context) error {
 
 // watchCluster notices another cluster while no step is sent, and while the client retries a batch.
 func (p *Pipeline) watchCluster(ctx context.Context) {
-	for sleep(ctx, recogniseEvery) {
+	for signal.Sleep(ctx, recogniseEvery) == nil {
 		brief, cancel := context.WithTimeout(ctx, 2*recogniseEvery)
 		_ = p.recognise(brief) // the lanes report outages
 		cancel()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -39,7 +40,7 @@ func (p *Pipeline) awaitCluster(ctx context.Context) error {
 		case errors.Is(err, client.ErrInvalidArgument):
 			return err
 		}
-		if p.noteWait(lanes, err); err == nil || !sleep(ctx, retryEvery) {
+		if p.noteWait(lanes, err); err == nil || signal.Sleep(ctx, retryEvery) != nil {
 			return nil
 		}
 	}
@@ -78,7 +79,7 @@ func (p *Pipeline) send(ctx context.Context, lane int) {
 			if open, wait = p.attempt(ctx, open); ctx.Err() != nil {
 				return
 			}
-			if p.noteWait(lane, wait); wait != nil && !sleep(ctx, retryEvery) {
+			if p.noteWait(lane, wait); wait != nil && signal.Sleep(ctx, retryEvery) != nil {
 				return
 			}
 		}

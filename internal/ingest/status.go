@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -156,7 +157,7 @@ func (p *Pipeline) noteWait(lane int, err error) {
 func (p *Pipeline) watch(ctx context.Context) {
 	var first time.Time
 	var last Counts
-	for logged := time.Now(); sleep(ctx, time.Second); {
+	for logged := time.Now(); signal.Sleep(ctx, time.Second) == nil; {
 		c := p.Counts()
 		if first.IsZero() && c.Records > 0 {
 			first = time.Now()

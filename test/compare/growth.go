@@ -15,6 +15,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/cputime"
+	"github.com/spexio/spex/internal/signal"
 )
 
 const (
@@ -115,7 +116,7 @@ func (b *growthRun) idle(ctx context.Context, c *grower) (cores float64, err err
 		return 0, err
 	}
 	p, err := newProbes(ctx, c.api, idleShards)
-	if err = errors.Join(err, sleep(ctx, idleRest)); err != nil {
+	if err = errors.Join(err, signal.Sleep(ctx, idleRest)); err != nil {
 		return 0, err
 	}
 	if cores, err = c.idle(ctx, idleTime); err != nil {
@@ -151,7 +152,7 @@ func (b *growthRun) split(ctx context.Context, s *system, orders int) error {
 		if err != nil {
 			return err
 		}
-		usual, err := p.during(ctx, func() error { return sleep(ctx, b.duration) })
+		usual, err := p.during(ctx, func() error { return signal.Sleep(ctx, b.duration) })
 		if err != nil {
 			return err
 		}
@@ -164,7 +165,7 @@ func (b *growthRun) split(ctx context.Context, s *system, orders int) error {
 			return err
 		}
 		b.note(time.Since(began).Seconds(), "%s: %d splits, s", name, firstShards)
-		later, err := p.during(ctx, func() error { return sleep(ctx, sweepWatch) })
+		later, err := p.during(ctx, func() error { return signal.Sleep(ctx, sweepWatch) })
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
@@ -86,7 +87,7 @@ func (c *grower) awaitSettled(ctx context.Context) error {
 				return s.WithLog(fmt.Errorf("server %d has ended", i))
 			}
 		}
-		if sleep(ctx, 250*time.Millisecond) != nil {
+		if signal.Sleep(ctx, 250*time.Millisecond) != nil {
 			return fmt.Errorf("the cluster does not settle: %w", why)
 		}
 	}
@@ -175,7 +176,7 @@ func (p *probes) during(ctx context.Context, work func() error) ([]time.Duration
 	working, done := context.WithCancel(ctx)
 	go func() {
 		written <- inParallel(ctx, len(p.ids), func(ctx context.Context, i int) error {
-			for sleep(working, probePause) == nil {
+			for signal.Sleep(working, probePause) == nil {
 				began := time.Now()
 				if err := p.step(ctx, i); err != nil {
 					return fmt.Errorf("a call failed: %w", err)

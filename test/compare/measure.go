@@ -15,6 +15,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/bench"
 	"github.com/spexio/spex/internal/cputime"
+	"github.com/spexio/spex/internal/signal"
 )
 
 const (
@@ -45,7 +46,7 @@ func measure(ctx context.Context, s *system, rows []row, o options, turn int, fo
 
 // measure goes on with the next row when one fails.
 func (c *cluster) measure(ctx context.Context, rows []row, duration time.Duration, turn int, found results) error {
-	errs := []error{sleep(ctx, settle)}
+	errs := []error{signal.Sleep(ctx, settle)}
 	for _, r := range rows {
 		var f figures
 		var err error
@@ -77,7 +78,7 @@ func (c *cluster) idle(ctx context.Context, duration time.Duration) (cores float
 		return 0, err
 	}
 	started := time.Now()
-	if err := sleep(ctx, duration); err != nil {
+	if err := signal.Sleep(ctx, duration); err != nil {
 		return 0, err
 	}
 	after, err := c.used()
@@ -150,14 +151,4 @@ func (c *cluster) run(ctx context.Context, program string, args ...string) ([]by
 		err = fmt.Errorf("spex %s: %w: %s", args[0], err, exit.Stderr)
 	}
 	return out, err
-}
-
-// sleep returns early, with an error, when ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

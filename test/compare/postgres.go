@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/internal/freeport"
 	"github.com/spexio/spex/internal/pgtest"
+	"github.com/spexio/spex/internal/signal"
 )
 
 const postgresMapping = `name: jobs
@@ -84,7 +85,7 @@ func awaitJudged(ctx context.Context, address string, steps int) error {
 		if time.Since(grown) > 30*time.Second {
 			return fmt.Errorf("only %.0f of %d steps were stored as ok", ok, steps)
 		}
-		if err := sleep(ctx, 50*time.Millisecond); err != nil {
+		if err := signal.Sleep(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
 		response, err := client.Get("http://" + address + "/metrics")

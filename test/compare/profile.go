@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/spexio/spex/internal/signal"
 )
 
 // profileDelay keeps out of a profile how 'spex bench' begins its instances.
@@ -38,7 +40,7 @@ func (c *cluster) profile(ctx context.Context, name string, load time.Duration) 
 func saveProfile(ctx context.Context, addr, file string, load time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, load+time.Minute)
 	defer cancel()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), sleep(ctx, profileDelay)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), signal.Sleep(ctx, profileDelay)); err != nil {
 		return err
 	}
 	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", addr, max(1, (load-profileDelay)/time.Second))

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/spexio/spex/internal/signal"
 )
 
 var beside = flag.String("beside", "", "the spex whose plain steps BenchmarkRules takes for the control")
@@ -60,7 +62,7 @@ func loadTogether(b *testing.B, trials ...trial) []float64 {
 		check(b, err)
 		clusters = append(clusters, c)
 	}
-	check(b, sleep(b.Context(), settle))
+	check(b, signal.Sleep(b.Context(), settle))
 	var loads sync.WaitGroup
 	for i, c := range clusters {
 		loads.Go(func() {

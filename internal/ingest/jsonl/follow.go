@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/jsonrecords"
+	"github.com/spexio/spex/internal/signal"
 )
 
 const (
@@ -54,7 +55,7 @@ func follow(ctx context.Context, r *reader, ids *identities, sink source.Sink) e
 	var keeping sync.WaitGroup
 	kept, stop := context.WithCancel(ctx)
 	keeping.Go(func() {
-		for pause(kept, saveEvery) == nil {
+		for signal.Sleep(kept, saveEvery) == nil {
 			f.save()
 			f.report(func(*source.Status) {})
 		}
@@ -110,7 +111,7 @@ func (f *follower) run(ctx context.Context) error {
 		if ctx.Err() == nil && !errors.Is(err, errMoved) {
 			f.noteOutage(err)
 		}
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := signal.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
@@ -300,7 +301,7 @@ func (f *follower) fill(ctx context.Context, t *tail, p []byte) (int, error) {
 			continue
 		}
 		f.noteOutage(nil)
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := signal.Sleep(ctx, pollEvery); err != nil {
 			return 0, err
 		}
 	}
@@ -354,13 +355,4 @@ func (f *follower) report(change func(*source.Status)) {
 		}
 	}
 	f.sink.Report(f.status)
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

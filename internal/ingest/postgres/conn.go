@@ -131,13 +131,3 @@ func identifier(name string) string { return `"` + strings.ReplaceAll(name, `"`,
 
 // literal quotes a text for SQL and for the commands of replication.
 func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
-
-// pause waits for a time, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/pgtest"
+	"github.com/spexio/spex/internal/signal"
 )
 
 // shared is the server of all tests that leave its settings alone.
@@ -268,7 +269,7 @@ func (s sink) Put(ctx context.Context, r source.Record) error {
 	for s.room == 0 {
 		s.waiting++
 		s.mu.Unlock()
-		err := pause(ctx, 5*time.Millisecond)
+		err := signal.Sleep(ctx, 5*time.Millisecond)
 		s.mu.Lock()
 		if s.waiting--; err != nil {
 			return err

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/spexio/spex/internal/signal"
 )
 
 // progress is how far the existing rows are stored: all parts with a lower OID, and the
@@ -123,7 +125,7 @@ func dropSlot(ctx context.Context, d *db, name string) error {
 		if err == nil {
 			return nil
 		}
-		if codeOf(err) != codeInUse || time.Since(began) > 10*time.Second || pause(ctx, 20*time.Millisecond) != nil {
+		if codeOf(err) != codeInUse || time.Since(began) > 10*time.Second || signal.Sleep(ctx, 20*time.Millisecond) != nil {
 			return fmt.Errorf("drop slot %s: %w", name, err)
 		}
 	}
@@ -178,7 +180,7 @@ func DropSlot(ctx context.Context, c Config, name string, getenv func(string) st
 		if got {
 			break
 		}
-		if time.Since(began) > time.Second || pause(ctx, 50*time.Millisecond) != nil {
+		if time.Since(began) > time.Second || signal.Sleep(ctx, 50*time.Millisecond) != nil {
 			return done, fmt.Errorf("slot %s is in use: stop every copy of spex ingest with this mapping first", s.Slot)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/signal"
 )
 
 // tuning has the numbers that tests change.
@@ -92,7 +93,7 @@ func (s *reader) Read(ctx context.Context, sink source.Sink) error {
 		if time.Since(began) > answerTime {
 			failures = 0
 		}
-		if err := pause(ctx, s.poll/4<<min(failures, 4)); err != nil {
+		if err := signal.Sleep(ctx, s.poll/4<<min(failures, 4)); err != nil {
 			return err
 		}
 	}
@@ -161,7 +162,7 @@ func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) error {
 			s.restored = time.Time{}
 		}
 		s.report(sink, source.Status{Standby: true})
-		if err := pause(ctx, s.poll); err != nil {
+		if err := signal.Sleep(ctx, s.poll); err != nil {
 			return err
 		}
 	}

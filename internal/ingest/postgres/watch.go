@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/signal"
 )
 
 // watch reports the lag, warns of the WAL that the slot keeps, and repeats the checks, since
@@ -15,7 +16,7 @@ import (
 func (s *session) watch(ctx context.Context) error {
 	checked, warning := time.Now(), diskWarning{next: s.warnAt}
 	for {
-		if err := pause(ctx, s.poll); err != nil {
+		if err := signal.Sleep(ctx, s.poll); err != nil {
 			return err
 		}
 		slots, err := s.slots(ctx, s.db)

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
+	"github.com/spexio/spex/internal/signal"
 )
 
 const (
@@ -134,7 +135,7 @@ func (r *replayer) feed(ctx context.Context, cases iter.Seq2[eventlog.Case, erro
 // answers with the verdicts and records nothing.
 func (r *replayer) askAgain(ctx context.Context) error {
 	for round := 0; round < pendingRounds && r.pending.size() > 0; round++ {
-		if round > 0 && !pause(ctx, pendingPause) {
+		if round > 0 && signal.Sleep(ctx, pendingPause) != nil {
 			return context.Cause(ctx)
 		}
 		steps := r.pending.take()
@@ -159,18 +160,6 @@ func (r *replayer) askAgain(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// pause waits for d. It returns false if ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // summary returns the counts so far.
