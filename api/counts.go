@@ -3,16 +3,16 @@ package api
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/statecount"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
 const (
 	// DefaultStateCounts is the limit of CountInstances when the request gives none.
-	DefaultStateCounts = statecount.Default
+	DefaultStateCounts = protocol.DefaultStates
 	// MaxStateCounts bounds the states in one response of CountInstances.
-	MaxStateCounts = statecount.Max
+	MaxStateCounts = protocol.MaxStates
 )
 
 // CheckCount checks a CountInstances request in the same way as CheckInit.
@@ -46,7 +46,7 @@ func (r *Reader) Count(req *spexv1.CountInstancesRequest, info *spexv1.ReadInfo)
 
 // MergeCounts adds up the counts of shards, and keeps the limit fullest states. It changes the counts that it is given.
 func MergeCounts(shards []*spexv1.CountInstancesResponse, limit int) *spexv1.CountInstancesResponse {
-	var sum statecount.Sum
+	var sum protocol.StateSum
 	var reads []*spexv1.ReadInfo
 	for _, shard := range shards {
 		reads = append(reads, shard.GetReads()...)

@@ -8,14 +8,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/causes"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
 // MaxAfter bounds the request ids by which a step names the steps that it follows from.
-const MaxAfter = causes.MaxSteps
+const MaxAfter = protocol.MaxCauses
 
 // after checks the ids of the requests that a step follows from, sorts them, and removes
 // duplicates.

@@ -3,8 +3,8 @@ package api
 import (
 	"fmt"
 
-	"github.com/spexio/spex/internal/observed"
 	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -15,7 +15,7 @@ func (c *checks) observation(r *spexv1.TransitionRequest) {
 	switch {
 	case r.Action != "":
 		c.add(spec.CheckAction("action", r.Action))
-	case r.ToState == "" && !observed.Standalone(r):
+	case r.ToState == "" && !protocol.Standalone(r):
 		c.add(Malformed("action", "is empty, and so is to_state", "name what happened, the state that the instance is in now, or both"))
 	}
 	if r.FromState != "" {
@@ -46,7 +46,7 @@ func (c *checks) observationMode(r *spexv1.TransitionRequest) {
 	switch {
 	case r.Adopt && r.SkipUnknown && set == "":
 		c.add(Malformed("skip_unknown", "is set together with adopt", "choose one of them for unknown instances"))
-	case r.Spec == "" && observed.MayBegin(r):
+	case r.Spec == "" && protocol.MayBegin(r):
 		c.add(Malformed("spec", "is empty", "name the specification of the instance: adopt, begins, snapshot and resync need it"))
 	case r.ToState == "" && (r.Snapshot || r.Resync):
 		c.add(Malformed("to_state", fmt.Sprintf("is empty although %s is set", set), "name the state that the instance is in"))
@@ -72,7 +72,7 @@ func observe(step *statev1.Step, r *spexv1.TransitionRequest) {
 	case r.SkipUnknown:
 		o.Mode = statev1.Observation_MODE_SKIP_UNKNOWN
 	}
-	if observed.Standalone(r) {
+	if protocol.Standalone(r) {
 		o.FromState, step.After = "", nil
 	}
 	step.Observation = o

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/observed"
 	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -22,7 +22,7 @@ func CheckTransition(r *spexv1.TransitionRequest, ids RequestIDs) error {
 	c.unknownFields(r, checkKnownStep(r))
 	c.namespace(&r.Namespace)
 	c.add(spec.CheckIdentifier("id", r.Id))
-	observes := observed.Is(r)
+	observes := protocol.Observed(r)
 	if observes {
 		c.observation(r)
 	} else {
@@ -49,7 +49,7 @@ func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
 	if c.FeatureLevel < fsm.LevelRules && (len(r.Data) > 0 || r.QuietUntil != nil) {
 		return needsRules(c, fmt.Sprintf("the step %q has data or quiet_until", r.Action))
 	}
-	if c.FeatureLevel < fsm.LevelRules && observed.Is(r) {
+	if c.FeatureLevel < fsm.LevelRules && protocol.Observed(r) {
 		return needsRules(c, fmt.Sprintf("the step of %q has no action, or has from_state, position, spec or another field for running systems", r.Id))
 	}
 	if c.FeatureLevel >= feature.Causes {
@@ -72,7 +72,7 @@ func StepCommand(r *spexv1.TransitionRequest, specs []string) *statev1.Command {
 		RequestId: r.GetRequestId(), ExpectedSeq: r.GetExpectedSeq(), EventTime: UnixNanos(r.GetEventTime()), Incarnation: r.GetIncarnation(), After: r.GetAfter(),
 		Specs: specs, Data: string(rules.DataOf(r.GetData())), QuietUntil: UnixNanos(r.GetQuietUntil()),
 	}
-	if observed.Is(r) {
+	if protocol.Observed(r) {
 		observe(step, r)
 	}
 	return &statev1.Command{Kind: &statev1.Command_Step{Step: step}}

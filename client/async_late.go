@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/observed"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -99,7 +99,7 @@ func findStep(ctx context.Context, b asyncBackend, req *spexv1.TransitionRequest
 		}
 		at := s.GetTime().AsTime()
 		switch {
-		case s.GetSeq() == 1 && after == 0 && observed.MayBegin(req) && proto.Equal(s.GetEventTime(), req.EventTime):
+		case s.GetSeq() == 1 && after == 0 && protocol.MayBegin(req) && proto.Equal(s.GetEventTime(), req.EventTime):
 			return 1, true, nil // the step has begun the instance
 		case s.GetSeq() <= max(after, 1), at.Before(called.Add(-maxSkew)):
 			return next, false, nil // s and all steps before it are too old to be the step of req

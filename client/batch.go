@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/observed"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -23,7 +23,7 @@ func (c *Client) prepare(r *spexv1.TransitionRequest) *spexv1.TransitionRequest 
 	if out.RequestId == "" {
 		out.RequestId = c.opts.NewRequestID()
 	}
-	if observed.MayBegin(out) {
+	if protocol.MayBegin(out) {
 		out.MinCatalogIndex = max(out.MinCatalogIndex, c.CatalogIndex())
 	}
 	return out

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/frames"
-	"github.com/spexio/spex/internal/strict"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -80,7 +80,7 @@ func (l *callLink) run() {
 		work.Go(func() { l.send(stream) })
 		work.Go(func() { l.watch(token) })
 		header, _ := stream.Header() // receive returns the error
-		l.strict.Store(len(header.Get(strict.Header)) > 0)
+		l.strict.Store(len(header.Get(protocol.StrictHeader)) > 0)
 		err = l.receive(stream)
 	}
 	l.fail(err)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/spexio/spex/internal/causes"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -50,7 +50,7 @@ func WithChain(ctx context.Context) context.Context {
 // senders.
 func Extract(ctx context.Context, message Carrier) context.Context {
 	c := &chain{last: chainOf(ctx).steps()}
-	for _, of := range causes.Parse(baggage(message)) {
+	for _, of := range protocol.ParseCauses(baggage(message)) {
 		for _, request := range of.Requests {
 			c.add(instanceKey{of.Namespace, of.ID}, request, nil)
 		}
@@ -63,17 +63,17 @@ func Extract(ctx context.Context, message Carrier) context.Context {
 // nothing if the context does not come from WithChain or Extract.
 func Inject(ctx context.Context, message Carrier) {
 	old := baggage(message)
-	if header := causes.Write(old, chainOf(ctx).steps()); header != old {
-		message.Set(causes.Header, header)
+	if header := protocol.WriteCauses(old, chainOf(ctx).steps()); header != old {
+		message.Set(protocol.CausesHeader, header)
 	}
 }
 
 // baggage returns all lines of the header as one.
 func baggage(message Carrier) string {
 	if many, ok := message.(interface{ Values(key string) []string }); ok { // http.Header has this method
-		return strings.Join(many.Values(causes.Header), ",")
+		return strings.Join(many.Values(protocol.CausesHeader), ",")
 	}
-	return message.Get(causes.Header)
+	return message.Get(protocol.CausesHeader)
 }
 
 type chainKey struct{}
@@ -83,7 +83,7 @@ type chain struct {
 	mu sync.Mutex // guards last
 	// last has the last steps of each instance. The instance with the newest step is at the end.
 	// The elements are never changed.
-	last []causes.Of
+	last []protocol.Causes
 }
 
 func chainOf(ctx context.Context) *chain {
@@ -91,7 +91,7 @@ func chainOf(ctx context.Context) *chain {
 	return c
 }
 
-func (c *chain) steps() []causes.Of {
+func (c *chain) steps() []protocol.Causes {
 	if c == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (c *chain) steps() []causes.Of {
 }
 
 func (c *chain) find(key instanceKey) int {
-	return slices.IndexFunc(c.last, func(of causes.Of) bool { return of.Namespace == key.namespace && of.ID == key.id })
+	return slices.IndexFunc(c.last, func(of protocol.Causes) bool { return of.Namespace == key.namespace && of.ID == key.id })
 }
 
 // linkStep makes a step follow from the last steps of its instance, unless the caller has
@@ -129,7 +129,7 @@ func (c *chain) add(key instanceKey, request string, after []string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	of := causes.Of{Namespace: key.namespace, ID: key.id}
+	of := protocol.Causes{Namespace: key.namespace, ID: key.id}
 	if i := c.find(key); i >= 0 {
 		for _, id := range c.last[i].Requests {
 			if id != request && !slices.Contains(after, id) {
@@ -139,7 +139,7 @@ func (c *chain) add(key instanceKey, request string, after []string) {
 		c.last = slices.Delete(slices.Clone(c.last), i, i+1)
 	}
 	of.Requests = append(of.Requests, request)
-	of.Requests = of.Requests[max(0, len(of.Requests)-causes.MaxSteps):]
+	of.Requests = of.Requests[max(0, len(of.Requests)-protocol.MaxCauses):]
 	c.last = append(c.last, of)
-	c.last = c.last[max(0, len(c.last)-causes.MaxInstances):]
+	c.last = c.last[max(0, len(c.last)-protocol.MaxCauseInstances):]
 }

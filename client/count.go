@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/spexio/spex/internal/statecount"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -53,13 +53,13 @@ func (c *Client) Count(ctx context.Context, filter CountFilter) (*spexv1.CountIn
 
 // countMatching counts a list.
 func (c *Client) countMatching(ctx context.Context, filter CountFilter) (*spexv1.CountInstancesResponse, error) {
-	if filter.Limit > statecount.Max {
+	if filter.Limit > protocol.MaxStates {
 		return nil, &Error{
 			Reason: typesv1.Reason_REASON_LIMIT_EXCEEDED, Code: codes.InvalidArgument, NotApplied: true,
-			Message: fmt.Sprintf("limit is %d, and may be at most %d: ask for fewer states", filter.Limit, statecount.Max),
+			Message: fmt.Sprintf("limit is %d, and may be at most %d: ask for fewer states", filter.Limit, protocol.MaxStates),
 		}
 	}
-	var sum statecount.Sum
+	var sum protocol.StateSum
 	var missing []error
 	var failed *PartialError
 	for in, err := range c.List(ctx, ListFilter{Spec: filter.Spec, Where: filter.Where, Stale: filter.Stale, PageSize: MaxPage}) {
@@ -73,7 +73,7 @@ func (c *Client) countMatching(ctx context.Context, filter CountFilter) (*spexv1
 			sum.Add(countOf(in))
 		}
 	}
-	resp := sum.Fullest(cmp.Or(int(filter.Limit), statecount.Default))
+	resp := sum.Fullest(cmp.Or(int(filter.Limit), protocol.DefaultStates))
 	if failed != nil {
 		resp.Failures = failed.Failures
 	}

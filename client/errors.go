@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/conformance/fill"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -186,7 +186,7 @@ func (e *DeviationError) Error() string {
 func withConformance(r *spexv1.StepResponse) *spexv1.StepResponse {
 	if r.GetConformance() == "" {
 		r = proto.CloneOf(r)
-		fill.Message(r)
+		protocol.FillConformance(r)
 	}
 	return r
 }

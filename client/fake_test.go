@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/strict"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -244,7 +244,7 @@ func newNet(addresses ...string) *fakeNet {
 	for _, a := range addresses {
 		n := &fakeNode{address: a, cluster: f.fakeCluster, lis: bufconn.Listen(1 << 16), srv: grpc.NewServer(), stopped: make(chan struct{})}
 		if n.strict = strings.HasPrefix(a, "strict"); n.strict {
-			n.srv.RegisterService(strict.InstanceService(), n)
+			n.srv.RegisterService(protocol.StrictInstanceService(), n)
 		} else {
 			spexv1.RegisterInstanceServiceServer(n.srv, n)
 		}
@@ -403,7 +403,7 @@ func (n *fakeNode) Calls(s grpc.BidiStreamingServer[spexv1.CallsRequest, spexv1.
 	defer end(nil)
 	var sending sync.Mutex
 	if n.strict {
-		_ = s.SetHeader(metadata.Pairs(strict.Header, "1"))
+		_ = s.SetHeader(metadata.Pairs(protocol.StrictHeader, "1"))
 	}
 	if err := s.Send(&spexv1.CallsResponse{Routes: n.cluster.routes}); err != nil {
 		return err

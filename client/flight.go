@@ -13,10 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/codec"
-	"github.com/spexio/spex/internal/conformance/fill"
 	"github.com/spexio/spex/internal/frames"
-	"github.com/spexio/spex/internal/observed"
-	"github.com/spexio/spex/internal/strict"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -121,7 +119,7 @@ func (f *flight) board() bool {
 		return false
 	}
 	// A request must not wait in a link that is still opening: it would leave even if its caller has given up by then.
-	if !f.link.opened.Load() || isAsync(f.ctx) && !f.link.atHome.Load() || !f.link.strict.Load() && strict.Needed(f.req) {
+	if !f.link.opened.Load() || isAsync(f.ctx) && !f.link.atHome.Load() || !f.link.strict.Load() && protocol.NeedsStrict(f.req) {
 		f.next = f.link.ep
 		return false
 	}
@@ -201,8 +199,8 @@ func (f *flight) repeat() error {
 // invoke makes one ordinary call.
 func (f *flight) invoke(ctx context.Context, ep *endpoint) (sent bool, err error) {
 	path := f.method.path
-	if strict.Needed(f.req) {
-		path += strict.Suffix
+	if protocol.NeedsStrict(f.req) {
+		path += protocol.StrictSuffix
 	}
 	sent, err = invoke(f.req, func(to grpc.CallOption) error {
 		return ep.conn.Invoke(ctx, path, f.req, f.resp, grpc.StaticMethod(), to)
@@ -219,7 +217,7 @@ func (f *flight) invoke(ctx context.Context, ep *endpoint) (sent bool, err error
 // settle completes the response of an attempt, and returns the failure that decides about another one.
 func (f *flight) settle(sent bool, err error) error {
 	if err == nil {
-		fill.Message(f.resp)
+		protocol.FillConformance(f.resp)
 		f.c.home.noteUsed()
 	}
 	if f.part != nil {
@@ -260,7 +258,7 @@ func (f *flight) decode(answer frames.Frame) error {
 		return fromDetail(resp)
 	case *spexv1.StepResponse:
 		if step, ok := f.req.(*spexv1.TransitionRequest); ok { // the server leaves out what the request has
-			if resp.Namespace, resp.Id = keyOf(step).namespace, step.Id; !observed.Is(step) {
+			if resp.Namespace, resp.Id = keyOf(step).namespace, step.Id; !protocol.Observed(step) {
 				resp.Action, resp.State = step.Action, cmp.Or(resp.State, step.ToState)
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/spexio/spex/internal/changesum"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -39,7 +39,7 @@ func (c *Client) TrySpecification(ctx context.Context, s *typesv1.Specification,
 		if err != nil {
 			return nil, err
 		}
-		changesum.Trial(sum, page)
+		protocol.AddTrial(sum, page)
 		if sum.NextPageToken = page.GetNextPageToken(); sum.NextPageToken == "" || limit > 0 && sum.Instances >= limit {
 			return sum, partial(sum.Failures)
 		}
@@ -102,7 +102,7 @@ func migrate(namespace, name, where string, ask func(*spexv1.MigrateInstancesReq
 		if err != nil {
 			return sum, err
 		}
-		changesum.Migration(sum, page)
+		protocol.AddMigration(sum, page)
 		if sum.NextPageToken = page.GetNextPageToken(); sum.NextPageToken == "" {
 			return sum, partial(sum.Failures)
 		}

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/conformance/fill"
 	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -56,7 +56,7 @@ func unary[Req, Resp any](ctx context.Context, c *Client, cl call, req *Req, met
 	if err != nil {
 		return nil, err
 	}
-	fill.Message(resp)
+	protocol.FillConformance(resp)
 	return resp, nil
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/observed"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -50,7 +50,7 @@ func (c stepCall) begins() (spec string, version *uint64) {
 	switch {
 	case c.init != nil:
 		return c.init.Spec, &c.init.SpecVersion
-	case observed.MayBegin(c.step):
+	case protocol.MayBegin(c.step):
 		return c.step.Spec, &c.step.SpecVersion
 	}
 	return "", nil

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/spexio/spex/internal/tokenuse"
+	"github.com/spexio/spex/internal/wire/protocol"
 )
 
 // tokenFileAge is how long the client uses a token from a file before it reads the file again.
@@ -67,7 +67,7 @@ func (s *tokenSource) current() (string, error) {
 	}
 	s.read = time.Now()
 	data, err := os.ReadFile(s.file)
-	token := tokenuse.First(string(data))
+	token := protocol.FirstToken(string(data))
 	if err == nil && token == "" {
 		err = fmt.Errorf("%s is empty", s.file)
 	}
@@ -90,7 +90,7 @@ type bearer struct {
 // bearerFor returns what the calls to an address show. secure is set if the connection uses TLS.
 func (s *tokenSource) bearerFor(address string, secure, plain bool) bearer {
 	b := bearer{source: s}
-	if !secure && !plain && !tokenuse.OnThisMachine(address) {
+	if !secure && !plain && !protocol.OnThisMachine(address) {
 		b.refused = fmt.Sprintf("the token is not sent to %s in plain text, where others could read it: connect with TLS (SPEX_CA, Options.TLSFiles), or allow it in a network that encrypts (SPEX_TOKEN_PLAIN=1, Options.PlainToken)", address)
 	}
 	return b

@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/internal/conformance/fill"
 	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -261,7 +261,7 @@ func (w *watcher) read(ctx context.Context, ep *endpoint, req *spexv1.WatchReque
 			return answered, errSilent
 		}
 		answered = true
-		fill.Message(resp)
+		protocol.FillConformance(resp)
 		w.countFailures(resp)
 		if !w.deliver(ep.address, resp) {
 			return true, nil

@@ -7,9 +7,9 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/callctx"
-	"github.com/spexio/spex/internal/changesum"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/migration"
+	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -49,7 +49,7 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 					s.Reason = migration.FeatureLevel
 				}
 			}
-			changesum.Migration(resp, page)
+			protocol.AddMigration(resp, page)
 		}
 		return got.GetMigrate().GetNextPageToken(), false
 	})

@@ -7,7 +7,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/callctx"
-	"github.com/spexio/spex/internal/changesum"
+	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/model"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -32,7 +32,7 @@ func (n *Node) TrySpecification(ctx context.Context, req *spexv1.TrySpecificatio
 	}
 	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), request, func(got *peerv1.ForwardResponse) (string, bool) {
 		if page := got.GetTrial(); page != nil {
-			changesum.Trial(resp, page)
+			protocol.AddTrial(resp, page)
 		}
 		return got.GetTrial().GetNextPageToken(), resp.Instances >= uint64(req.GetPageSize())
 	})
@@ -64,7 +64,7 @@ func (r *replica) serveTrial(ctx context.Context, req *peerv1.TrialRequest) (*sp
 	trial.Judge, trial.Stop = trialJudge(catalog.Cluster()), func() bool { return late.Err() != nil }
 	resp := &spexv1.TrySpecificationResponse{ModelMode: trial.Mode}
 	resp.NextPageToken, err = trial.Run(r.machine, req.GetAfter(), int(req.GetLimit()), r.node.cfg.Now(), func(t fsm.Tried) bool {
-		changesum.Trial(resp, triedPage(t))
+		protocol.AddTrial(resp, triedPage(t))
 		return early.Err() == nil
 	})
 	return resp, err

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/spexio/spex/internal/conformance/fill"
+	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
@@ -15,13 +15,13 @@ func (n *Node) askPeer(ctx context.Context, to string, req *peerv1.ForwardReques
 		return nil, err
 	}
 	for _, m := range []any{resp.GetInit(), resp.GetGet(), resp.GetHistory(), resp.GetList(), resp.GetDeviations()} {
-		fill.Message(m)
+		protocol.FillConformance(m)
 	}
 	for _, r := range resp.GetSteps().GetResults() {
-		fill.Message(r)
+		protocol.FillConformance(r)
 	}
 	for _, r := range resp.GetReports().GetReports() {
-		fill.Message(r)
+		protocol.FillConformance(r)
 	}
 	return resp, nil
 }

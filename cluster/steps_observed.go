@@ -5,7 +5,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/batch"
-	"github.com/spexio/spex/internal/observed"
+	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -27,7 +27,7 @@ type wantedVersion struct {
 }
 
 func versionWantedBy(r *spexv1.TransitionRequest) wantedVersion {
-	return wantedVersion{fsm.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}, observed.MayBegin(r)}
+	return wantedVersion{fsm.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}, protocol.MayBegin(r)}
 }
 
 // chosenVersions has the versions for the steps of one request.

@@ -15,13 +15,13 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/drillspec"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // Defaults of Config.
 const (
-	DefaultSpec        = drillspec.Name
+	DefaultSpec        = protocol.DrillSpec
 	DefaultGroups      = 4
 	DefaultClients     = 3
 	DefaultInstanceOps = 40

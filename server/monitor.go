@@ -14,7 +14,7 @@ import (
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/drillspec"
+	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/server/metrics"
@@ -84,7 +84,7 @@ func (s *Server) leadersApplied() map[uint32]uint64 {
 
 func (s *Server) models() []fsm.ModelStatus {
 	n := s.Node()
-	return slices.DeleteFunc(n.Models(), func(m fsm.ModelStatus) bool { return m.Key.Name == drillspec.Name || n.SpecDeleted(m.Key) })
+	return slices.DeleteFunc(n.Models(), func(m fsm.ModelStatus) bool { return m.Key.Name == protocol.DrillSpec || n.SpecDeleted(m.Key) })
 }
 
 func (s *Server) syncs() prometheus.Metric { return s.store.SyncNanoseconds() }

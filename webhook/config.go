@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/drillspec"
+	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/webhook/digest"
 	"github.com/spexio/spex/webhook/format"
 )
@@ -134,7 +134,7 @@ func (c *Config) rules() digest.Rules {
 
 // mutes reports whether nobody is told about a version of a specification.
 func (c *Config) mutes(namespace, spec string, version uint64) bool {
-	if spec == drillspec.Name && !slices.Contains(c.Specs, spec) {
+	if spec == protocol.DrillSpec && !slices.Contains(c.Specs, spec) {
 		return true
 	}
 	return spec != "" && c.Deleted != nil && c.Deleted(fsm.SpecKey{Namespace: namespace, Name: spec, Version: version})

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/strict"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -76,7 +76,7 @@ func shortPages(req any, serve func() (any, error)) (any, error) {
 // olderServer neither counts instances nor lists them by time, and refuses steps with fields that it would ignore. Of a
 // step it tells only the verdict: not the conformance, nor whether the specification allows it.
 func olderServer(req any, serve func() (any, error)) (any, error) {
-	if _, counts := req.(*spexv1.CountInstancesRequest); counts || strict.Needed(req.(proto.Message)) {
+	if _, counts := req.(*spexv1.CountInstancesRequest); counts || protocol.NeedsStrict(req.(proto.Message)) {
 		return nil, errUnknownMethod
 	}
 	if r, ok := req.(*spexv1.ListInstancesRequest); ok {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/changesum"
+	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -138,7 +138,7 @@ func (p *Page) Count(done []fsm.Move, splits []*statev1.Split) *spexv1.MigrateIn
 		switch key := (fsm.Key{Namespace: p.to.Namespace, ID: m.ID}); {
 		case slices.ContainsFunc(splits, func(s *statev1.Split) bool { return fsm.ChildSlots(s).Owns(key) }):
 		case m.Stays != "":
-			changesum.Stayed(resp, &spexv1.StayedInstances{Reason: m.Stays, State: m.State, Instances: 1, Examples: []string{m.ID}})
+			protocol.AddStayed(resp, &spexv1.StayedInstances{Reason: m.Stays, State: m.State, Instances: 1, Examples: []string{m.ID}})
 		case m.From == p.to.Version:
 			resp.Current++
 		default:

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/tally"
-	"github.com/spexio/spex/internal/drillspec"
+	"github.com/spexio/spex/internal/wire/protocol"
 )
 
 // maxSpecs bounds the specifications with counts of their own: each one is ten time series on each node.
@@ -175,7 +175,7 @@ func specsOf(catalog Catalog) (list []*spec) {
 	for _, m := range catalog.Models() { // in the order of their keys
 		if name := (tally.Spec{Namespace: m.Key.Namespace, Name: m.Key.Name}); s == nil || s.Spec != name {
 			s = &spec{Spec: name}
-			if newest, ok := catalog.Spec(s.Namespace, s.Name, 0); ok && s.Name != drillspec.Name {
+			if newest, ok := catalog.Spec(s.Namespace, s.Name, 0); ok && s.Name != protocol.DrillSpec {
 				s.first, list = catalog.FirstVersion(newest.Key), append(list, s)
 			}
 		}

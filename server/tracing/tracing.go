@@ -19,7 +19,7 @@ import (
 
 	"github.com/spexio/spex/cluster"
 	"github.com/spexio/spex/internal/callctx"
-	"github.com/spexio/spex/internal/strict"
+	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -64,7 +64,7 @@ func (t *Tracing) Calls() (stats.Handler, grpc.UnaryServerInterceptor) {
 var unary = func() map[string]bool {
 	found := map[string]bool{}
 	for _, service := range []grpc.ServiceDesc{
-		*strict.InstanceService(), spexv1.SpecificationService_ServiceDesc, spexv1.ModelService_ServiceDesc, spexv1.ClusterService_ServiceDesc, spexv1.AccessService_ServiceDesc,
+		*protocol.StrictInstanceService(), spexv1.SpecificationService_ServiceDesc, spexv1.ModelService_ServiceDesc, spexv1.ClusterService_ServiceDesc, spexv1.AccessService_ServiceDesc,
 		spexv1.BackupService_ServiceDesc, spexv1.ErasureService_ServiceDesc, spexv1.MigrationService_ServiceDesc, spexv1.CountService_ServiceDesc, spexv1.ShardService_ServiceDesc,
 	} {
 		for _, m := range service.Methods {

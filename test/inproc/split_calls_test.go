@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/changesum"
 	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
@@ -61,7 +61,7 @@ func dryRunAcrossSplits(t testing.TB, c *Cluster) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		changesum.Trial(sum, page)
+		protocol.AddTrial(sum, page)
 		if req.PageToken = page.GetNextPageToken(); pages == 1 || pages == 3 {
 			c.Split(t, c.Server(0).Node().ShardCount()+1)
 		}

@@ -21,7 +21,7 @@ import (
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/internal/callctx"
-	"github.com/spexio/spex/internal/strict"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -131,7 +131,7 @@ func registered(t testing.TB, h *apiHarness) map[string]protoreflect.MethodDescr
 			t.Fatal(err)
 		}
 		for _, m := range info.Methods {
-			methods["/"+service+"/"+m.Name] = d.(protoreflect.ServiceDescriptor).Methods().ByName(protoreflect.Name(strings.TrimSuffix(m.Name, strict.Suffix)))
+			methods["/"+service+"/"+m.Name] = d.(protoreflect.ServiceDescriptor).Methods().ByName(protoreflect.Name(strings.TrimSuffix(m.Name, protocol.StrictSuffix)))
 		}
 	}
 	return methods
@@ -241,7 +241,7 @@ func TestEveryMethodWantsARole(t *testing.T) {
 	const unknown, denied = "REASON_UNAUTHENTICATED", "REASON_PERMISSION_DENIED"
 	rows := map[string]bool{}
 	for name, d := range registered(t, h) {
-		row, ok := guard.Methods[strings.TrimSuffix(name, strict.Suffix)]
+		row, ok := guard.Methods[strings.TrimSuffix(name, protocol.StrictSuffix)]
 		if rows[name] = true; strings.HasPrefix(name, healthPrefix) {
 			if reason, _ := outcome(t, apiContext(t), h, name, d); ok || reason != "" {
 				t.Errorf("%s: probes have no token", name)
@@ -289,7 +289,7 @@ func TestOtherSpecificationsAreRefused(t *testing.T) {
 	h, known := startGuarded(t, backend, guard.On, io.Discard)
 	own, other := known.create(t, time.Time{}, "owner:shop/order"), known.create(t, time.Time{}, "owner:shop/loan", "owner:shop/sale")
 	for name, d := range registered(t, h) {
-		row := guard.Methods[strings.TrimSuffix(name, strict.Suffix)]
+		row := guard.Methods[strings.TrimSuffix(name, protocol.StrictSuffix)]
 		names := d.Input().Fields().ByName("spec") != nil || row.Place == guard.Named || row.Place == guard.Upload
 		if row.Role == auth.Anybody || !auth.Includes(auth.Owner, row.Role) || row.Place == guard.Cluster || strings.HasPrefix(name, healthPrefix) {
 			continue

@@ -14,7 +14,7 @@ import (
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/internal/direct"
 	"github.com/spexio/spex/internal/frames"
-	"github.com/spexio/spex/internal/strict"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -250,7 +250,7 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 		grpc.WaitForHandlers(true),
 		grpc.ForceServerCodecV2(frames.Codec),
 	}, opts.ServerOptions...)...)
-	server.RegisterService(strict.InstanceService(), s)
+	server.RegisterService(protocol.StrictInstanceService(), s)
 	spexv1.RegisterSpecificationServiceServer(server, s)
 	spexv1.RegisterModelServiceServer(server, s)
 	spexv1.RegisterClusterServiceServer(server, s)

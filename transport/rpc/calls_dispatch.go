@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/internal/callctx"
 	"github.com/spexio/spex/internal/codec"
 	"github.com/spexio/spex/internal/frames"
-	"github.com/spexio/spex/internal/observed"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -78,7 +78,7 @@ func (t *callStream) answerSteps(steps []*batch.Step, arrived time.Time) {
 				continue
 			}
 			s.Response.Namespace, s.Response.Id = "", ""
-			if !observed.Is(s.Request) { // else the response may be about another step, or none
+			if !protocol.Observed(s.Request) { // else the response may be about another step, or none
 				if s.Response.Action = ""; s.Request.ToState != "" {
 					s.Response.State = ""
 				}

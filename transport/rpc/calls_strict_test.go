@@ -3,7 +3,7 @@ package rpc
 import (
 	"testing"
 
-	"github.com/spexio/spex/internal/strict"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -16,7 +16,7 @@ func TestCallsSaysThatItIgnoresNoField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if header, err := calls.Header(); len(header.Get(strict.Header)) == 0 {
+	if header, err := calls.Header(); len(header.Get(protocol.StrictHeader)) == 0 {
 		t.Errorf("header %v, %v", header, err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/cputime"
-	"github.com/spexio/spex/internal/tokenuse"
+	wire "github.com/spexio/spex/internal/wire/protocol"
 )
 
 // target is a system with its connections.
@@ -109,12 +109,12 @@ func authorization(opts client.Options, addrs []string) (string, error) {
 		}
 		opts.Token = string(data)
 	}
-	token := tokenuse.First(opts.Token)
+	token := wire.FirstToken(opts.Token)
 	if token == "" {
 		return "", nil
 	}
 	for _, addr := range addrs {
-		if opts.TLSFiles == nil && !opts.PlainToken && !tokenuse.OnThisMachine(addr) {
+		if opts.TLSFiles == nil && !opts.PlainToken && !wire.OnThisMachine(addr) {
 			return "", fmt.Errorf("the token is not sent to %s in plain text: connect with TLS (SPEX_CA), or allow it in a network that encrypts (SPEX_TOKEN_PLAIN=1)", addr)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	oldserver "github.com/spexio/spex/internal/conformance/fill"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -15,8 +15,8 @@ import (
 func TestRunViolationsAreShown(t *testing.T) {
 	v := &typesv1.RunViolation{Kind: typesv1.RunViolationKind_RUN_VIOLATION_KIND_FORBIDDEN, Seq: 3, FoundSeq: 3, Explanation: "it does not allow \"evil\"."}
 	step, instance := &spexv1.StepResponse{Id: "o1", Seq: 3, RunViolation: v}, &spexv1.Instance{RunViolation: v}
-	oldserver.Message(step)
-	oldserver.Message(instance)
+	protocol.FillConformance(step)
+	protocol.FillConformance(instance)
 	var b strings.Builder
 	if drawStepResult(&b, cli.Painter{}, stepResultToJSON(step)); !strings.Contains(b.String(), "why   it does not") {
 		t.Error(b.String())

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	oldserver "github.com/spexio/spex/internal/conformance/fill"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -51,7 +51,7 @@ func TestDeviationsFitATerminal(t *testing.T) {
 func TestDeviationsShowTheJointJudgement(t *testing.T) {
 	joint := &typesv1.JointJudgement{Joint: true, Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Explanation: "not with a, b.", With: []*typesv1.Transition{{From: "s"}}}
 	d := &spexv1.DeviationInfo{Joint: joint}
-	oldserver.Message(d)
+	protocol.FillConformance(d)
 	var b strings.Builder
 	if drawDeviations(&b, cli.Painter{}, []deviationJSON{deviationToJSON(d)}, true, false); !strings.Contains(b.String(), "not with a, b.") {
 		t.Error(b.String())

@@ -9,16 +9,16 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/migration"
-	"github.com/spexio/spex/internal/statecount"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // otherRetention counts the instances of the versions that prune in another way than one that was applied. After an error, there may be
 // more.
 func otherRetention(ctx context.Context, c *client.Client, applied *typesv1.Specification, version uint64) (n uint64, err error) {
-	counts, err := c.Count(ctx, client.CountFilter{Spec: applied.GetName(), Limit: statecount.Max})
+	counts, err := c.Count(ctx, client.CountFilter{Spec: applied.GetName(), Limit: protocol.MaxStates})
 	if err == nil && counts.GetTruncated() {
-		err = fmt.Errorf("they are in more than %d states", statecount.Max)
+		err = fmt.Errorf("they are in more than %d states", protocol.MaxStates)
 	}
 	differs := map[uint64]bool{version: false}
 	for _, state := range counts.GetStates() {

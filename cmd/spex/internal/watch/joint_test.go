@@ -6,7 +6,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	oldserver "github.com/spexio/spex/internal/conformance/fill"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -46,6 +46,6 @@ func TestWatchShowsRunViolations(t *testing.T) {
 
 // ofOlderServer completes a message as the client does.
 func ofOlderServer[M any](m M) M {
-	oldserver.Message(m)
+	protocol.FillConformance(m)
 	return m
 }

@@ -1,4 +1,4 @@
-package changesum
+package protocol
 
 import (
 	"fmt"
@@ -12,10 +12,10 @@ func TestSumsAreBounded(t *testing.T) {
 	const rare, frequent = 2 * maxGroups, 10
 	for i := range rare + frequent {
 		id, state := fmt.Sprint(i), fmt.Sprint(min(i, rare))
-		Trial(trial, &spexv1.TrySpecificationResponse{
+		AddTrial(trial, &spexv1.TrySpecificationResponse{
 			ChangedSteps: map[string]uint64{"overdue": 1}, Changes: []*spexv1.StepChange{{State: state, Steps: 1, Examples: []*spexv1.ChangedStep{{Instance: id}}}},
 		})
-		Stayed(migration, &spexv1.StayedInstances{State: state, Instances: 1, Examples: []string{id}})
+		AddStayed(migration, &spexv1.StayedInstances{State: state, Instances: 1, Examples: []string{id}})
 	}
 	if top := trial.Changes[0]; len(trial.Changes) != maxGroups || !trial.Truncated || trial.ChangedSteps["overdue"] != rare+frequent || top.Steps != frequent || len(top.Examples) != maxExamples {
 		t.Errorf("trial: %v", trial)

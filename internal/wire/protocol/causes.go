@@ -1,12 +1,4 @@
-// Package causes writes the causes of a message into its headers, and reads them back. The causes
-// are the steps in Spex that the message follows from. They are one member of the W3C header
-// `baggage`, which programs and brokers forward together with a trace.
-//
-// After the percent-encoding of the header is removed, the member's value is a list of pairs,
-// INSTANCE=REQUEST&INSTANCE=REQUEST. A pair has the identifier of an instance and the request id of
-// one of its steps. A namespace other than the default one stands before the identifier:
-// NAMESPACE/INSTANCE. Each of these texts is percent-encoded separately.
-package causes
+package protocol
 
 import (
 	"net/url"
@@ -16,15 +8,24 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
+// This file writes the causes of a message into its headers, and reads them back. The causes
+// are the steps in Spex that the message follows from. They are one member of the W3C header
+// `baggage`, which programs and brokers forward together with a trace.
+//
+// After the percent-encoding of the header is removed, the member's value is a list of pairs,
+// INSTANCE=REQUEST&INSTANCE=REQUEST. A pair has the identifier of an instance and the request id of
+// one of its steps. A namespace other than the default one stands before the identifier:
+// NAMESPACE/INSTANCE. Each of these texts is percent-encoded separately.
+
 const (
-	// Header is the name of the header with the causes.
-	Header = "baggage"
+	// CausesHeader is the name of the header with the causes.
+	CausesHeader = "baggage"
 	// member is the name of Spex's member in the header.
 	member = "spex"
-	// MaxInstances bounds the instances in one header, and MaxSteps the steps of each instance. The
-	// API accepts up to MaxSteps causes for a step.
-	MaxInstances = 16
-	MaxSteps     = 16
+	// MaxCauseInstances bounds the instances in one header, and MaxCauses the steps of each instance. The
+	// API accepts up to MaxCauses causes for a step.
+	MaxCauseInstances = 16
+	MaxCauses         = 16
 	// maxHeader is the length up to which the W3C standard requires programs to forward this
 	// header. maxMember is the greatest length of Spex's member.
 	maxHeader = 8192
@@ -33,18 +34,18 @@ const (
 	defaultNamespace = "default"
 )
 
-// Of has the latest steps of one instance, as causes of a message.
-type Of struct {
+// Causes has the latest steps of one instance, as causes of a message.
+type Causes struct {
 	// Namespace is never empty.
 	Namespace, ID string
 	// Requests are the request ids of these steps.
 	Requests []string
 }
 
-// Parse reads the causes from the header, in the order of the list that Write received. It
+// ParseCauses reads the causes from the header, in the order of the list that WriteCauses received. It
 // skips what is not valid, since any program may have written the header.
-func Parse(header string) []Of {
-	var list []Of
+func ParseCauses(header string) []Causes {
+	var list []Causes
 	for m := range strings.SplitSeq(header, ",") {
 		name, value, _ := strings.Cut(m, "=")
 		if strings.TrimSpace(name) != member {
@@ -82,23 +83,23 @@ func parsePair(pair string) (namespace, id, request string, ok bool) {
 	return namespace, id, request, ok
 }
 
-func add(list []Of, namespace, id, request string) []Of {
-	i := slices.IndexFunc(list, func(o Of) bool { return o.Namespace == namespace && o.ID == id })
+func add(list []Causes, namespace, id, request string) []Causes {
+	i := slices.IndexFunc(list, func(o Causes) bool { return o.Namespace == namespace && o.ID == id })
 	if i < 0 {
-		if len(list) == MaxInstances {
+		if len(list) == MaxCauseInstances {
 			return list
 		}
-		i, list = len(list), append(list, Of{Namespace: namespace, ID: id})
+		i, list = len(list), append(list, Causes{Namespace: namespace, ID: id})
 	}
-	if len(list[i].Requests) < MaxSteps && !slices.Contains(list[i].Requests, request) {
+	if len(list[i].Requests) < MaxCauses && !slices.Contains(list[i].Requests, request) {
 		list[i].Requests = append(list[i].Requests, request)
 	}
 	return list
 }
 
-// Write returns the header with the causes in list. They replace the causes that the header had. If
+// WriteCauses returns the header with the causes in list. They replace the causes that the header had. If
 // there is no room for the whole list, its last elements have precedence.
-func Write(header string, list []Of) string {
+func WriteCauses(header string, list []Causes) string {
 	var others []string
 	for m := range strings.SplitSeq(header, ",") {
 		name, _, _ := strings.Cut(m, "=")

@@ -1,5 +1,4 @@
-// Package statecount adds up how many instances are in each state: for servers from the counts of shards, and for clients from a list.
-package statecount
+package protocol
 
 import (
 	"cmp"
@@ -10,11 +9,13 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Default is how many states a response has when the request gives no limit, and Max the highest limit.
-const Default, Max = 1000, 10_000
+// This file adds up how many instances are in each state: for servers from the counts of shards, and for clients from a list.
 
-// Sum adds up counts. The zero value is ready, for one goroutine.
-type Sum struct{ states map[key]*spexv1.StateCount }
+// DefaultStates is how many states a response has when the request gives no limit, and MaxStates the highest limit.
+const DefaultStates, MaxStates = 1000, 10_000
+
+// StateSum adds up counts. The zero value is ready, for one goroutine.
+type StateSum struct{ states map[key]*spexv1.StateCount }
 
 type key struct {
 	spec, state string
@@ -23,7 +24,7 @@ type key struct {
 }
 
 // Add adds a count, and takes it over.
-func (s *Sum) Add(c *spexv1.StateCount) {
+func (s *StateSum) Add(c *spexv1.StateCount) {
 	if s.states == nil {
 		s.states = map[key]*spexv1.StateCount{}
 	}
@@ -37,7 +38,7 @@ func (s *Sum) Add(c *spexv1.StateCount) {
 }
 
 // Fullest returns the totals, and up to limit states, the fullest first.
-func (s *Sum) Fullest(limit int) *spexv1.CountInstancesResponse {
+func (s *StateSum) Fullest(limit int) *spexv1.CountInstancesResponse {
 	resp := &spexv1.CountInstancesResponse{}
 	resp.States = slices.SortedFunc(maps.Values(s.states), func(a, b *spexv1.StateCount) int {
 		return cmp.Or(cmp.Compare(b.Instances, a.Instances), strings.Compare(a.Spec, b.Spec), cmp.Compare(b.SpecVersion, a.SpecVersion), strings.Compare(a.State, b.State))

@@ -1,6 +1,4 @@
-// Package changesum adds up the results of trials and migrations: of instances, of shards, and of pages. The sums are bounded, and take
-// over parts of what is added.
-package changesum
+package protocol
 
 import (
 	"cmp"
@@ -9,13 +7,16 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
+// This file adds up the results of trials and migrations: of instances, of shards, and of pages. The sums are bounded, and take
+// over parts of what is added.
+
 const (
 	maxGroups   = 100
 	maxExamples = 3
 )
 
-// Trial adds a page to a sum, except for its token.
-func Trial(sum, page *spexv1.TrySpecificationResponse) {
+// AddTrial adds a page to a sum, except for its token.
+func AddTrial(sum, page *spexv1.TrySpecificationResponse) {
 	sum.CurrentVersion, sum.ModelMode = cmp.Or(sum.CurrentVersion, page.CurrentVersion), cmp.Or(sum.ModelMode, page.ModelMode)
 	sum.Instances += page.Instances
 	sum.Steps += page.Steps
@@ -60,8 +61,8 @@ func addChange(sum *spexv1.TrySpecificationResponse, c *spexv1.StepChange) {
 	}
 }
 
-// Migration adds a page to a sum, except for its token.
-func Migration(sum, page *spexv1.MigrateInstancesResponse) {
+// AddMigration adds a page to a sum, except for its token.
+func AddMigration(sum, page *spexv1.MigrateInstancesResponse) {
 	sum.SpecVersion = cmp.Or(sum.SpecVersion, page.SpecVersion)
 	sum.Moved += page.Moved
 	sum.Current += page.Current
@@ -71,12 +72,12 @@ func Migration(sum, page *spexv1.MigrateInstancesResponse) {
 	sum.PruneBlocked += page.PruneBlocked
 	sum.Failures = append(sum.Failures, page.Failures...)
 	for _, s := range page.Stayed {
-		Stayed(sum, s)
+		AddStayed(sum, s)
 	}
 }
 
-// Stayed adds instances that stayed to a sum.
-func Stayed(sum *spexv1.MigrateInstancesResponse, s *spexv1.StayedInstances) {
+// AddStayed adds instances that stayed to a sum.
+func AddStayed(sum *spexv1.MigrateInstancesResponse, s *spexv1.StayedInstances) {
 	same := func(o *spexv1.StayedInstances) bool { return o.Reason == s.Reason && o.State == s.State }
 	if len(sum.Stayed) >= maxGroups && !slices.ContainsFunc(sum.Stayed, same) {
 		s.State = ""

@@ -1,4 +1,4 @@
-package causes
+package protocol
 
 import (
 	"reflect"
@@ -12,24 +12,24 @@ import (
 func TestHeader(t *testing.T) {
 	for _, tt := range []struct {
 		name, before string
-		list         []Of
+		list         []Causes
 		want         string
 	}{
 		{"nothing", "", nil, ""},
-		{"one step", "", []Of{{"default", "order-17", []string{"payment-9"}}}, "spex=order-17%3Dpayment-9"},
-		{"beside others", "user=ann;ttl=3 , region=eu", []Of{{"default", "o", []string{"a", "b"}}}, "user=ann;ttl=3,region=eu,spex=o%3Da%26o%3Db"},
-		{"in place of the old ones", "spex=o=old,user=ann", []Of{{"default", "o", []string{"new"}}}, "user=ann,spex=o%3Dnew"},
+		{"one step", "", []Causes{{"default", "order-17", []string{"payment-9"}}}, "spex=order-17%3Dpayment-9"},
+		{"beside others", "user=ann;ttl=3 , region=eu", []Causes{{"default", "o", []string{"a", "b"}}}, "user=ann;ttl=3,region=eu,spex=o%3Da%26o%3Db"},
+		{"in place of the old ones", "spex=o=old,user=ann", []Causes{{"default", "o", []string{"new"}}}, "user=ann,spex=o%3Dnew"},
 		{"nothing any more", "spex=o=old", nil, ""},
-		{"the last first", "", []Of{{"default", "o", []string{"a"}}, {"default", "p", []string{"b"}}}, "spex=p%3Db%26o%3Da"},
-		{"another namespace", "", []Of{{"shop", "o", []string{"a"}}}, "spex=shop%2Fo%3Da"},
-		{"signs of our own", "", []Of{{"a/b", "x=y&z", []string{"50% +1, \"é\""}}}, "spex=a%252Fb%2Fx%253Dy%2526z%3D50%2525%2520%252B1%252C%2520%2522%25C3%25A9%2522"},
+		{"the last first", "", []Causes{{"default", "o", []string{"a"}}, {"default", "p", []string{"b"}}}, "spex=p%3Db%26o%3Da"},
+		{"another namespace", "", []Causes{{"shop", "o", []string{"a"}}}, "spex=shop%2Fo%3Da"},
+		{"signs of our own", "", []Causes{{"a/b", "x=y&z", []string{"50% +1, \"é\""}}}, "spex=a%252Fb%2Fx%253Dy%2526z%3D50%2525%2520%252B1%252C%2520%2522%25C3%25A9%2522"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got := Write(tt.before, tt.list)
+			got := WriteCauses(tt.before, tt.list)
 			if got != tt.want {
 				t.Fatalf("got  %s\nwant %s", got, tt.want)
 			}
-			if back := Parse(got); !reflect.DeepEqual(back, tt.list) {
+			if back := ParseCauses(got); !reflect.DeepEqual(back, tt.list) {
 				t.Errorf("read back as %q", back)
 			}
 		})
@@ -37,8 +37,8 @@ func TestHeader(t *testing.T) {
 }
 
 func TestForeignHeaders(t *testing.T) {
-	one := []Of{{"default", "o=1", []string{"a"}}}
-	for header, want := range map[string][]Of{
+	one := []Causes{{"default", "o=1", []string{"a"}}}
+	for header, want := range map[string][]Causes{
 		"":                            nil,
 		"spex":                        nil,
 		"spex=":                       nil,
@@ -56,7 +56,7 @@ func TestForeignHeaders(t *testing.T) {
 		"spex=o%253D1=a&%zz=1&b":    nil,
 		"spex=o%253D1=a&=,spex=&&=": one,
 	} {
-		if got := Parse(header); !reflect.DeepEqual(got, want) {
+		if got := ParseCauses(header); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %q, want %q", header, got, want)
 		}
 	}
@@ -65,19 +65,19 @@ func TestForeignHeaders(t *testing.T) {
 // TestRoom: a header never exceeds the length that other programs must forward, and keeps
 // the last steps.
 func TestRoom(t *testing.T) {
-	var list []Of
+	var list []Causes
 	for i := range 100 {
-		list = append(list, Of{"default", strings.Repeat("i", 500) + string(rune('a'+i%26)), []string{strings.Repeat("r", 120)}})
+		list = append(list, Causes{"default", strings.Repeat("i", 500) + string(rune('a'+i%26)), []string{strings.Repeat("r", 120)}})
 	}
-	got := Parse(Write("", list))
+	got := ParseCauses(WriteCauses("", list))
 	if len(got) != 6 || !reflect.DeepEqual(got[5], list[99]) {
 		t.Errorf("%d instances, the last %q", len(got), got[len(got)-1].ID)
 	}
 	others := "x=" + strings.Repeat("y", 7500)
-	if got := Write(others, list); len(got) > maxHeader || len(Parse(got)) != 1 || !strings.HasPrefix(got, others) {
-		t.Errorf("%d bytes with %d causes", len(got), len(Parse(got)))
+	if got := WriteCauses(others, list); len(got) > maxHeader || len(ParseCauses(got)) != 1 || !strings.HasPrefix(got, others) {
+		t.Errorf("%d bytes with %d causes", len(got), len(ParseCauses(got)))
 	}
-	if got := Write(others+strings.Repeat("y", 2000), list); len(Parse(got)) != 0 {
+	if got := WriteCauses(others+strings.Repeat("y", 2000), list); len(ParseCauses(got)) != 0 {
 		t.Error("causes were added to a header that is too long already")
 	}
 }
@@ -86,17 +86,17 @@ func FuzzHeader(f *testing.F) {
 	f.Add("user=ann,spex=o=a&shop/p=b;ttl=1", "default", "o", "a")
 	f.Add("spex=%2525", "a/b", "x=&,", "\x7f%é")
 	f.Fuzz(func(t *testing.T, header, namespace, id, request string) {
-		for _, of := range Parse(header) {
-			if spec.CheckIdentifier("id", of.ID) != nil || len(of.Requests) == 0 || len(of.Requests) > MaxSteps {
+		for _, of := range ParseCauses(header) {
+			if spec.CheckIdentifier("id", of.ID) != nil || len(of.Requests) == 0 || len(of.Requests) > MaxCauses {
 				t.Errorf("%q was read from %q", of, header)
 			}
 		}
 		if namespace == "" || !utf8.ValidString(namespace) || spec.CheckIdentifier("id", id) != nil || request == "" || spec.CheckRequestID("", request) != nil {
 			return
 		}
-		list := []Of{{namespace, id, []string{request}}}
-		if got := Write(header, list); len(got) > len(header)+1 && !reflect.DeepEqual(Parse(got), list) && len(header) < 1000 && len(namespace) < 128 {
-			t.Errorf("%q in %q was read back as %q", list, got, Parse(got))
+		list := []Causes{{namespace, id, []string{request}}}
+		if got := WriteCauses(header, list); len(got) > len(header)+1 && !reflect.DeepEqual(ParseCauses(got), list) && len(header) < 1000 && len(namespace) < 128 {
+			t.Errorf("%q in %q was read back as %q", list, got, ParseCauses(got))
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package fill
+package protocol
 
 import (
 	"testing"
@@ -49,7 +49,7 @@ func TestResponsesOfOlderServers(t *testing.T) {
 		if tc.reason != "" {
 			r.Judgement = &typesv1.Judgement{Verdict: tc.verdict, Reason: tc.reason, Grade: tc.grade, Rule: string(tc.rule), Explanation: "judged"}
 		}
-		Message(&spexv1.TransitionBatchResponse{Results: []*spexv1.TransitionResult{{}, {Outcome: &spexv1.TransitionResult_Response{Response: r}}}})
+		FillConformance(&spexv1.TransitionBatchResponse{Results: []*spexv1.TransitionResult{{}, {Outcome: &spexv1.TransitionResult_Response{Response: r}}}})
 		if r.Conformance != tc.want || r.Explanation != tc.why || r.Allowed != (tc.want == "new") {
 			t.Errorf("%s: %v, want %q and %q", name, r, tc.want, tc.why)
 		}
@@ -59,23 +59,23 @@ func TestResponsesOfOlderServers(t *testing.T) {
 func TestReadsOfOlderServers(t *testing.T) {
 	run := &typesv1.RunViolation{Explanation: "run"}
 	instances := []*spexv1.Instance{{}, {Awaiting: 1}, {OffModel: true}, {OffModel: true, RunViolation: run}}
-	Message(&spexv1.ListInstancesResponse{Instances: instances})
+	FillConformance(&spexv1.ListInstancesResponse{Instances: instances})
 	for i, want := range []string{"ok", "pending", "", "forbidden"} {
 		if instances[i].Conformance != want {
 			t.Errorf("%v, want %q", instances[i], want)
 		}
 	}
 	h := &spexv1.GetHistoryResponse{Steps: []*spexv1.Step{{Verdict: ok, RunViolation: run}}}
-	if Message(h); h.Steps[0].Conformance != "forbidden" {
+	if FillConformance(h); h.Steps[0].Conformance != "forbidden" {
 		t.Error(h)
 	}
 	d := &spexv1.DeviationInfo{Verdict: still, Allowed: true, LastTime: &timestamppb.Timestamp{Seconds: 7}, Joint: &typesv1.JointJudgement{Joint: true, Explanation: "joint"}}
-	Message(&spexv1.ListDeviationsResponse{Deviations: []*spexv1.DeviationInfo{d}})
+	FillConformance(&spexv1.ListDeviationsResponse{Deviations: []*spexv1.DeviationInfo{d}})
 	if d.Conformance != "forbidden" || d.Explanation != "joint" || d.Allowed || d.LastStoredTime.GetSeconds() != 7 {
 		t.Error(d)
 	}
 	w := &spexv1.WatchResponse{Reports: []*spexv1.Report{{RunViolation: run}, {Kind: typesv1.ReportKind_REPORT_KIND_TIMEOUT}, {Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP}}}
-	if Message(w); w.Reports[0].Conformance != "forbidden" || w.Reports[1].Conformance != "" || w.Reports[2].Explanation == "" {
+	if FillConformance(w); w.Reports[0].Conformance != "forbidden" || w.Reports[1].Conformance != "" || w.Reports[2].Explanation == "" {
 		t.Error(w)
 	}
 }
@@ -87,7 +87,7 @@ func TestConformanceOfTheServerStays(t *testing.T) {
 		&spexv1.Instance{Conformance: "ok", RunViolation: run}, &spexv1.DeviationInfo{Conformance: "new", RunViolation: run}, &spexv1.Report{Conformance: "new", RunViolation: run},
 	} {
 		before := proto.Clone(m)
-		if Message(m); !proto.Equal(m, before) {
+		if FillConformance(m); !proto.Equal(m, before) {
 			t.Errorf("%v became %v", before, m)
 		}
 	}

@@ -1,10 +1,11 @@
-// Package observed recognises the steps that were read from a running system. Clients and servers must agree on which they are.
-package observed
+package protocol
 
 import spexv1 "github.com/spexio/spex/proto/spex/v1"
 
-// Is reports whether a step has a state without an action, or has a field for observations.
-func Is(r *spexv1.TransitionRequest) bool {
+// This file recognises the steps that were read from a running system. Clients and servers must agree on which they are.
+
+// Observed reports whether a step has a state without an action, or has a field for observations.
+func Observed(r *spexv1.TransitionRequest) bool {
 	return r.GetAction() == "" && r.GetToState() != "" || r.GetFromState() != "" || r.GetPosition() != nil || r.GetSpec() != "" ||
 		r.GetAdopt() || r.GetSkipUnknown() || Standalone(r) ||
 		r.GetSpecVersion() != 0 || len(r.GetMeta()) > 0 || r.GetEventClock() || r.GetMinCatalogIndex() != 0

@@ -1,6 +1,4 @@
-// Package fill completes the messages of servers that were released before the field conformance. It is apart from
-// package conformance so that the state machines do not depend on gRPC.
-package fill
+package protocol
 
 import (
 	"cmp"
@@ -12,13 +10,16 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Message sets conformance and explanation wherever m lacks them, and makes the field allowed agree. m is a
+// This file completes the messages of servers that were released before the field conformance. It is apart from
+// package conformance so that the state machines do not depend on gRPC.
+
+// FillConformance sets conformance and explanation wherever m lacks them, and makes the field allowed agree. m is a
 // StepResponse, Step, Instance, DeviationInfo or Report of spex.v1, or a response of spex.v1 that contains some. Other
 // values and nil pointers are ignored. It writes nothing to a message that has a conformance.
 //
 // The conformance of an instance that left its model stays empty, unless its run proves a violation: only its
 // history tells.
-func Message(m any) {
+func FillConformance(m any) {
 	switch m := m.(type) {
 	case *spexv1.StepResponse:
 		response(m)

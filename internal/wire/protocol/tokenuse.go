@@ -1,5 +1,4 @@
-// Package tokenuse has the rules that all clients follow when they read and send a token.
-package tokenuse
+package protocol
 
 import (
 	"net"
@@ -7,9 +6,11 @@ import (
 	"strings"
 )
 
-// First returns the token in the text of a file, or "" if there is none. Like the file of admin tokens, it may have lines
+// This file has the rules that all clients follow when they read and send a token.
+
+// FirstToken returns the token in the text of a file, or "" if there is none. Like the file of admin tokens, it may have lines
 // of comments, and the name of the holder after the token.
-func First(text string) string {
+func FirstToken(text string) string {
 	for line := range strings.Lines(text) {
 		if fields := strings.Fields(line); len(fields) > 0 && !strings.HasPrefix(fields[0], "#") {
 			return fields[0]
