@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/sys/filelock"
 )
 

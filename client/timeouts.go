@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -9,5 +9,5 @@ import (
 )
 
 // judgeTwice does nothing in this build. Only builds with the tag spexbroken break
-// guarantees on purpose; see package internal/broken.
+// guarantees on purpose; see package internal/sys/broken.
 func judgeTwice(context.Context, *replica, []*statev1.Command) {}

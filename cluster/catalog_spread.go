@@ -7,7 +7,7 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/internal/callctx"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard/store"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/sys/filesys"
 )
 
 const (

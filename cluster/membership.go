@@ -5,7 +5,7 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"

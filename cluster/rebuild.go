@@ -10,9 +10,9 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/failpoint"
-	"github.com/spexio/spex/internal/filesys"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/sys/filesys"
+	"github.com/spexio/spex/internal/sys/signal"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard/store"
 )

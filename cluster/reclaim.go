@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/diskspace"
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 const (

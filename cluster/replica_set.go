@@ -21,7 +21,7 @@ import (
 	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/kv/pebblekv"
 	"github.com/spexio/spex/internal/node/models"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/workflows"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/query"

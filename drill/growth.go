@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // splitLead bounds the time between the request for more shards and the fault that follows it. A split takes about as

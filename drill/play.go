@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // maxUnknown is the number of unknown outcomes after which a group goes on to the next

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // maxProbeTries limits how many identifiers the workload tries for each shard until one

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

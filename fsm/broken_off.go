@@ -4,7 +4,7 @@ package fsm
 
 import statev1 "github.com/spexio/spex/proto/spex/state/v1"
 
-// Each constant stands for a fault that a build with the tag spexbroken can inject; see package internal/broken.
+// Each constant stands for a fault that a build with the tag spexbroken can inject; see package internal/sys/broken.
 // In an ordinary build they are false, and the compiler removes the faults.
 const (
 	// brokenDedupe treats a repeated request as a new one.

@@ -1,6 +1,6 @@
 package server
 
-import "github.com/spexio/spex/internal/filesys"
+import "github.com/spexio/spex/internal/sys/filesys"
 
 // checkFiles looks at what the operating system allows, before the node promises anything to others. The replicas that are on
 // the disk are counted when the node opens.

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/broken"
 	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/wording"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/broken"
-	"github.com/spexio/spex/internal/hclogslog"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/hclogslog"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // Group is one Raft group on this node. All methods are safe for concurrent use.

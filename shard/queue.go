@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // call is one call of Propose or ProposeAll. The queue's mutex guards all fields

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/broken"
+	"github.com/spexio/spex/internal/sys/broken"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

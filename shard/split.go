@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // ballots notices that a vote is split.

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/broken"
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/broken"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 // DiskState is the part of a Machine that is on disk. Such a machine begins at its last checkpoint, which may be after

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

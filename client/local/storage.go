@@ -19,8 +19,8 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/sys/filesys"
 )
 
 // pebbleFormat is the format of the files. Pebble converts a store to it on opening, permanently. So it must

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/spexio/spex/internal/hclogslog"
+	"github.com/spexio/spex/internal/sys/hclogslog"
 )
 
 // TestMemberlistIsQuiet: the log has memberlist's errors, but neither its messages about its usual

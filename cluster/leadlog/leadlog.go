@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 const (

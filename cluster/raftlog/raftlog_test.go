@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/hclogslog"
+	"github.com/spexio/spex/internal/sys/hclogslog"
 )
 
 // TestRaftIsQuiet: the log has the warnings of Raft, and nothing about its usual work or

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/failpoint"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/sys/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 // linkedVersion is set by release builds: -ldflags "-X main.linkedVersion=v1.2.3".

@@ -3,7 +3,7 @@ package diskstate
 import (
 	"testing"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 func TestBudgetFollowsTheLoad(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 const (

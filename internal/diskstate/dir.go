@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 )
 
 // The names in the directory of a state.

@@ -16,10 +16,10 @@ import (
 	"syscall"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv"
 	"github.com/spexio/spex/internal/kv/pebblekv"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/filesys"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // The kinds of errors that an owner can do something about. Test them with errors.Is.

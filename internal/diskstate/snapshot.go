@@ -12,8 +12,8 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/snapshot"
-	"github.com/spexio/spex/internal/failpoint"
 	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // recogniseEvery is how often a run asks which cluster it talks to. Steps are sent only on a recent answer.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/spexio/spex/internal/freeport"
+	"github.com/spexio/spex/internal/sys/freeport"
 )
 
 // ErrNotInstalled says that the programs were not found.

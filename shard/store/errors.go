@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/spexio/spex/internal/filesys"
+	"github.com/spexio/spex/internal/sys/filesys"
 )
 
 // Reasons for which a directory or a replica is refused on open, and for which a write

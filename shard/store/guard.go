@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/filesys"
+	"github.com/spexio/spex/internal/sys/filesys"
 )
 
 // latch holds the first failure of any write of a Store. raft goes on after an error of

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 // logBackend stores the entries of a log. The logStore calls put and deleteRange one at a

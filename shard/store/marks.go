@@ -16,8 +16,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/spexio/spex/internal/filesys"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/filesys"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 const (
@@ -234,7 +234,7 @@ func (m *marks) writeLocked(next map[uint32]replicaMark) error {
 	return nil
 }
 
-// replace does the same as internal/atomicfile, but on the file system of the log store.
+// replace does the same as internal/sys/atomicfile, but on the file system of the log store.
 // So a test can reset the marks and the log store to the same moment, as a crash does.
 func (m *marks) replace(content []byte) error {
 	tmp := m.path + tmpSuffix

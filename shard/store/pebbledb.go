@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/spexio/spex/internal/filesys"
+	"github.com/spexio/spex/internal/sys/filesys"
 )
 
 // Pebble's memory on a node is the block cache (Options.CacheBytes) and at most

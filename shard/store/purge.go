@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 )
 
 // purgedKey has, in the catalog's log file, the index up to which the file has never held an entry.

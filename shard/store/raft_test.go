@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/hclogslog"
+	"github.com/spexio/spex/internal/sys/hclogslog"
 )
 
 // listFSM is a list of commands. Its snapshot is the list, one command per line.

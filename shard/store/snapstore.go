@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/spexio/spex/internal/atomicfile"
-	"github.com/spexio/spex/internal/failpoint"
-	"github.com/spexio/spex/internal/hclogslog"
+	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/sys/hclogslog"
 )
 
 // The names and the settings of raft.FileSnapshotStore in the group's directory.

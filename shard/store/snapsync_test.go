@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 )
 
 // TestALargeSnapshotIsSyncedInPortions: syncs during the write do not change the

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/internal/freeport"
+	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/cputime"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/cputime"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/internal/freeport"
 	"github.com/spexio/spex/internal/pgtest"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/freeport"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 const postgresMapping = `name: jobs

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // profileDelay keeps out of a profile how 'spex bench' begins its instances.

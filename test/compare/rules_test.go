@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 var beside = flag.String("beside", "", "the spex whose plain steps BenchmarkRules takes for the control")

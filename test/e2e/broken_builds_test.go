@@ -17,7 +17,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
-	"github.com/spexio/spex/internal/broken"
+	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 

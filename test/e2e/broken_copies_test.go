@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/broken"
+	"github.com/spexio/spex/internal/sys/broken"
 )
 
 // TestOutagesSeeBrokenBuilds: the random schedules of TestRollingOutages, in test/inproc, fail for each fault of copies. They stop at the

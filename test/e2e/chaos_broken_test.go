@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/drill"
-	"github.com/spexio/spex/internal/broken"
+	"github.com/spexio/spex/internal/sys/broken"
 )
 
 // oneWriter is the error that a probe gets when its instance has gone back to an earlier sequence

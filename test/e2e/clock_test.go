@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

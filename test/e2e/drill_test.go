@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/drill"
-	"github.com/spexio/spex/internal/broken"
+	"github.com/spexio/spex/internal/sys/broken"
 )
 
 // drillReport is the part of the output of `spex drill -o json` that the tests check.

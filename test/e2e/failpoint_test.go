@@ -19,7 +19,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 

@@ -22,7 +22,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
-	"github.com/spexio/spex/internal/freeport"
+	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 

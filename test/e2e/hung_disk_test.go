@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 // TestHungDisk: one write of a leader to its disk hangs. Its shards have other leaders before the

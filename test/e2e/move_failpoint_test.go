@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 )
 
 // moveWindows are the failpoints at which nodes die while replicas move, first because a node

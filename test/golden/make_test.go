@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/freeport"
+	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/testkit/launch"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

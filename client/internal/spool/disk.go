@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/sys/filelock"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // Times and sizes of the spool.

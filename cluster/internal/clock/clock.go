@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 const (

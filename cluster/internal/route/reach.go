@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/shard/store"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/cputime"
+	"github.com/spexio/spex/internal/sys/cputime"
 	wire "github.com/spexio/spex/internal/wire/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/spexio/spex/internal/cputime"
+	"github.com/spexio/spex/internal/sys/cputime"
 )
 
 // usage is the processor time that processes had used at one moment.

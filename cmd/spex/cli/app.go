@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/asyncwriter"
+	"github.com/spexio/spex/internal/sys/asyncwriter"
 )
 
 // App is one run of the program: its streams and environment, and the options that every command has.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/internal/asyncwriter"
+	"github.com/spexio/spex/internal/sys/asyncwriter"
 )
 
 // flushPatience is how long a command that ends waits for the readers of its last lines.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/drill"
-	"github.com/spexio/spex/internal/freeport"
+	"github.com/spexio/spex/internal/sys/freeport"
 )
 
 // drillCluster is a cluster of processes of this program, on loopback.

@@ -7,7 +7,7 @@ import (
 	"os"
 
 	"github.com/spexio/spex/drill"
-	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 )
 
 // checkWritable returns an error if a file cannot be written. It runs before anything is broken.

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/draw"
 )

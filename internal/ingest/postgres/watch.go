@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/signal"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // watch reports the lag, warns of the WAL that the slot keeps, and repeats the checks, since

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/cputime"
 	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/sys/cputime"
 )
 
 // orderKey returns the key of the nth order, which looks random.

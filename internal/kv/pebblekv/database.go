@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/sys/filesys"
 )
 
 // database is one generation of a store. It stays open until the store and all its views are closed.

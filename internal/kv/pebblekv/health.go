@@ -12,8 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/sys/filesys"
 )
 
 // ErrDamaged is wrapped by the errors of a store whose files cannot be trusted: a checksum is wrong, a file is missing, or

@@ -18,7 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/spexio/spex/internal/filesys"
+	"github.com/spexio/spex/internal/sys/filesys"
 )
 
 const (

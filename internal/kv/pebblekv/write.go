@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/spexio/spex/internal/filesys"
 	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/sys/filesys"
 )
 
 const (

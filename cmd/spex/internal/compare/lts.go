@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/look"
-	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/hml"
 	"github.com/spexio/spex/lts/ltsfile"

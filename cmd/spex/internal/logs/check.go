@@ -19,10 +19,10 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/logfile"
-	"github.com/spexio/spex/internal/atomicfile"
 	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
 	"github.com/spexio/spex/internal/rules/compile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

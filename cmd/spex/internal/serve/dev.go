@@ -16,7 +16,7 @@ import (
 	"github.com/spexio/spex/cluster/memwatch"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/server"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/notify"
-	"github.com/spexio/spex/internal/failpoint"
+	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/ring"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/server/tracing"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/spexio/spex/internal/atomicfile"
+	"github.com/spexio/spex/internal/sys/atomicfile"
 )
 
 // names lists a directory, so that tests find temporary files that were left behind.

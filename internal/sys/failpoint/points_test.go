@@ -16,7 +16,7 @@ import (
 func calls(t *testing.T) map[string][]string {
 	t.Helper()
 	found := map[string][]string{}
-	root := filepath.Join("..", "..")
+	root := filepath.Join("..", "..", "..")
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
