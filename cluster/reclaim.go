@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/spec"
 )

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // progressEvery is how often the log says how far an activity is. It says nothing about a shorter one.

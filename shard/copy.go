@@ -13,7 +13,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
 	"github.com/spexio/spex/internal/sys/broken"
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // UnknownSize is the size of a snapshot that is made while it is sent. It ends where its data ends. Raft compares the size

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/lts"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/webhook/format"
 )
 

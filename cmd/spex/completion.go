@@ -14,7 +14,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cluster"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 func TestFold(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/rules"
-	"github.com/spexio/spex/internal/textin"
+	"github.com/spexio/spex/internal/text/textin"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )

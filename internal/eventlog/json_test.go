@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
-	"github.com/spexio/spex/internal/jsonrecords"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 const (

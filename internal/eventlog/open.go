@@ -15,7 +15,7 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/transform"
 
-	"github.com/spexio/spex/internal/textin"
+	"github.com/spexio/spex/internal/text/textin"
 )
 
 // Open opens a log file. It returns every error that the first bytes show: an empty file,

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/eventlog"
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

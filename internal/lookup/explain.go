@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/model"
 	"github.com/spexio/spex/spec"
 )

@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 func visible(text string) string { return termtext.Visible(text) }

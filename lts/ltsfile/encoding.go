@@ -5,7 +5,7 @@ import (
 	"bytes"
 	"io"
 
-	"github.com/spexio/spex/internal/textin"
+	"github.com/spexio/spex/internal/text/textin"
 )
 
 // headBytes is how much of a file shows its encoding and its line ends.

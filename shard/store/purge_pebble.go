@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // purgePoll is the pause between two looks at the files that Pebble deletes in the background.

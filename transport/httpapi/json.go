@@ -23,7 +23,7 @@ import (
 
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/internal/callctx"
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/conformance"
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/webhook/digest"
 )

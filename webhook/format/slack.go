@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // slackText writes a message in the markup of Slack. Names come from programs, so none may become markup that notifies

@@ -9,7 +9,7 @@ import (
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/failpoint"
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

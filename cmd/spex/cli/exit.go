@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // The exit statuses. Scripts depend on them, so they must not change.

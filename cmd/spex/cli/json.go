@@ -7,7 +7,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // WriteJSON writes one indented JSON document with a final newline.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // Emit writes a result to stdout: with --output json the JSON of value, otherwise the text that draw

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // Painted is text that is ready for a terminal: only the program chose its colours and line breaks.

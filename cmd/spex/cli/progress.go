@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // progressEvery is how often the progress line is drawn.

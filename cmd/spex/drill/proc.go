@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // seenProcess is what the system reports about a process.

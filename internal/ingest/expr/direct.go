@@ -11,7 +11,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
-	"github.com/spexio/spex/internal/jsonrecords"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 // field is a path of constant keys from the record, such as e.after["user-id"].

@@ -18,8 +18,8 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/ext"
 
-	"github.com/spexio/spex/internal/jsonrecords"
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/jsonrecords"
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // MaxBytes bounds the text of an expression.

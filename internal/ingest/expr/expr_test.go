@@ -7,8 +7,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/internal/jsonrecords"
 	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 const sample = `{"id":18446744073709551615,"big":9007199254740993,"huge":123456789012345678901234567890,"price":59.90,"n":2,"ok":true,

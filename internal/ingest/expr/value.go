@@ -10,7 +10,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
-	"github.com/spexio/spex/internal/jsonrecords"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 // A Record is what expressions are evaluated on. It is decoded at most once, and only if an

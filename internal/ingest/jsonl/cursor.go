@@ -13,8 +13,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/jsonrecords"
 	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 // cursor is how far a log is read. It knows its file by the content, since rotation renames, copies and packs files.

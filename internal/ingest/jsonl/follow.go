@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/jsonrecords"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/jsonrecords"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 	"sync/atomic"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/jsonrecords"
-	"github.com/spexio/spex/internal/textin"
+	"github.com/spexio/spex/internal/text/jsonrecords"
+	"github.com/spexio/spex/internal/text/textin"
 )
 
 // MaxLineBytes is the highest Config.MaxLineBytes.

@@ -8,7 +8,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/spexio/spex/internal/jsonrecords"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 // linger is how long a rotated file must have been quiet before it is left: of several writers, some reopen the log later than others.

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/spexio/spex/internal/ingest/expr"
-	"github.com/spexio/spex/internal/textin"
+	"github.com/spexio/spex/internal/text/textin"
 	"github.com/spexio/spex/spec"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/ingest/expr"
-	"github.com/spexio/spex/internal/jsonrecords"
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/jsonrecords"
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // usage is what a Mapper knows of the parts of its mapping. A mistyped field in a condition or in an optional

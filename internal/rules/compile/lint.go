@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )

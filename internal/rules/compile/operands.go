@@ -14,7 +14,7 @@ import (
 	"cel.dev/cel-go/common/types"
 
 	"github.com/spexio/spex/internal/rules"
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 	"github.com/spexio/spex/lts/explain"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

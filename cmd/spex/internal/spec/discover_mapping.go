@@ -16,7 +16,7 @@ import (
 	ingestcmd "github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/internal/ingest"
-	"github.com/spexio/spex/internal/wording"
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // defaultWatch is how long discovery watches a source that has no end.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/termtext"
+	"github.com/spexio/spex/internal/text/termtext"
 )
 
 // maxShownSteps is how many shown steps a watch remembers. The reports about one step come close
