@@ -14,7 +14,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

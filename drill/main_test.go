@@ -3,7 +3,7 @@ package drill
 import (
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 func TestMain(m *testing.M) {

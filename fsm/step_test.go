@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/filled"
+	"github.com/spexio/spex/internal/testkit/filled"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

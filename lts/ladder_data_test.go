@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // verdictRecord is a pair of systems with all verdicts that other programs agreed

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/lts/explain"
 )
 

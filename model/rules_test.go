@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

@@ -24,7 +24,7 @@ import (
 
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/filled"
+	"github.com/spexio/spex/internal/testkit/filled"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/internal/memnet"
+	"github.com/spexio/spex/internal/testkit/memnet"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // returned creates a node's replica again after the replica was deleted. The new one is

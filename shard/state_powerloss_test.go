@@ -16,7 +16,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // outages records what a power loss would leave of a node: before each sync of its state, around each snapshot, and

@@ -15,7 +15,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

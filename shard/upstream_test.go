@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // module is a module whose only package is tested with spextest. Its specification is in a

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // shop is a module whose tests run in parallel, use names again, and follow the environment

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // machine matches the text that differs between two starts of a cluster.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const ingestedSpec = `name: job

@@ -11,7 +11,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // drawSpec returns a specification without a name, and its transitions.

@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const loanTransitions = `

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/internal/instance"
 	"github.com/spexio/spex/cmd/spex/internal/logs"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // history returns the steps of an instance, each as action>state, with a mark for a forbidden one, and its findings.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/internal/instance"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const fineRules = `

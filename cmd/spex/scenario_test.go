@@ -16,7 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/server"
 )
 

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/spec"
 )
 

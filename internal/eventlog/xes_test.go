@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // readXES is read with the notes, one on each line.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/spexio/spex/internal/filled"
+	"github.com/spexio/spex/internal/testkit/filled"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 func wantBounds(t tb, logs raft.LogStore, first, last uint64) {

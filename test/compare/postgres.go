@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spexio/spex/internal/pgtest"
 	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/testkit/pgtest"
 )
 
 const postgresMapping = `name: jobs

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/pgtest"
+	"github.com/spexio/spex/internal/testkit/pgtest"
 )
 
 // database is a PostgreSQL server beside a Spex node, and a directory for the commands of their user.

@@ -13,7 +13,7 @@ import (
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm/snapshot"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

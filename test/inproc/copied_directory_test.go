@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/internal/memnet"
+	"github.com/spexio/spex/internal/testkit/memnet"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )

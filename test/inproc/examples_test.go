@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // runExample runs a program of examples/ as a user does, and returns its output.

@@ -3,7 +3,7 @@ package inproc
 import (
 	"testing"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/server"
 )
 

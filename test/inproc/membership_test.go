@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/memnet"
+	"github.com/spexio/spex/internal/testkit/memnet"
 	"github.com/spexio/spex/server"
 )
 

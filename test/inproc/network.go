@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/internal/memnet"
+	"github.com/spexio/spex/internal/testkit/memnet"
 	"github.com/spexio/spex/server"
 )
 

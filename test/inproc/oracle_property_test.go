@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )

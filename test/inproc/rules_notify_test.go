@@ -11,7 +11,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/tally"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // Findings reach the receiver and the metrics, and an erasure takes their values out of the note of the sender.

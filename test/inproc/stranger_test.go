@@ -16,7 +16,7 @@ import (
 
 	"github.com/spexio/spex/cluster/gossip"
 	"github.com/spexio/spex/internal/certs"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/server"
 )

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/internal/memnet"
+	"github.com/spexio/spex/internal/testkit/memnet"
 )
 
 // fault stands between a bucket and its server.

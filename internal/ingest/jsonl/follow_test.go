@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/long"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 // world is a log with its writer, its rotation and its follower. Files get their times from the fake clock.

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/pgtest"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/testkit/pgtest"
 )
 
 // shared is the server of all tests that leave its settings alone.

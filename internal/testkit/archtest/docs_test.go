@@ -118,7 +118,7 @@ var limits = map[string]any{
 
 func read(t *testing.T, name string) string {
 	t.Helper()
-	data, err := os.ReadFile(filepath.Join("..", "..", filepath.FromSlash(name)))
+	data, err := os.ReadFile(filepath.Join("..", "..", "..", filepath.FromSlash(name)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -284,7 +284,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			if m[1] != "" {
 				target = path.Join(path.Dir(page), m[1])
 			}
-			if _, err := os.Stat(filepath.Join("..", "..", filepath.FromSlash(target))); err != nil {
+			if _, err := os.Stat(filepath.Join("..", "..", "..", filepath.FromSlash(target))); err != nil {
 				t.Errorf("%s: the link to %s leads nowhere", page, m[1])
 			} else if m[2] != "" && strings.HasSuffix(target, ".md") && !anchors(read(t, target))[m[2][1:]] {
 				t.Errorf("%s: %s has no heading for the link to %s", page, target, m[2])
@@ -298,7 +298,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 
 // Whatever test or benchmark a page names is there.
 func TestNamedTestsExist(t *testing.T) {
-	root := filepath.Join("..", "..")
+	root := filepath.Join("..", "..", "..")
 	declared, exists := regexp.MustCompile(`(?m)^func ((?:Test|Benchmark|Fuzz)\w+)\(`), map[string]bool{}
 	err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
@@ -331,12 +331,12 @@ func TestNamedTestsExist(t *testing.T) {
 func pages(t *testing.T) []string {
 	t.Helper()
 	found := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}
-	matches, err := filepath.Glob(filepath.Join("..", "..", "docs", "*.md"))
+	matches, err := filepath.Glob(filepath.Join("..", "..", "..", "docs", "*.md"))
 	if err != nil || len(matches) == 0 {
 		t.Fatalf("docs/*.md: %d files, %v", len(matches), err)
 	}
 	for _, m := range matches {
-		rel, err := filepath.Rel(filepath.Join("..", ".."), m)
+		rel, err := filepath.Rel(filepath.Join("..", "..", ".."), m)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,7 @@ const architecture = "docs/architecture.md"
 // the file from the root: "Func", "Type", "Type.method", "Type.Field".
 func declarations(t *testing.T) map[string]map[string]bool {
 	t.Helper()
-	root := filepath.Join("..", "..")
+	root := filepath.Join("..", "..", "..")
 	found := map[string]map[string]bool{}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

@@ -127,7 +127,7 @@ var internalLayers = map[string][]string{
 	"internal/ingest/expr":      {"internal/text/jsonrecords", "internal/text/wording"},
 	"internal/ingest/jsonl":     {"internal/sys/atomicfile", "internal/ingest/source", "internal/text/jsonrecords", "internal/text/textin"},
 	"internal/ingest/postgres":  {"internal/ingest/source"},
-	"internal/pgtest":           {"internal/sys/freeport"},
+	"internal/testkit/pgtest":   {"internal/sys/freeport"},
 	"internal/ingest/kafka":     {"internal/ingest/source", "internal/tlsfiles"},
 	"internal/ingest/mapping": {
 		"internal/ingest/expr", "internal/ingest/jsonl", "internal/ingest/kafka", "internal/ingest/postgres", "internal/ingest/source",
@@ -190,7 +190,7 @@ var only = map[string][]string{
 	"go.etcd.io/bbolt":                    {"shard/store"},
 	"github.com/cockroachdb/pebble/v2":    {"shard/store", "client/local", "internal/kv/pebblekv"},
 	"github.com/cockroachdb/pebble/v2/":   {"shard/store", "client/local", "internal/sys/filesys", "internal/kv/pebblekv"},
-	"github.com/hashicorp/memberlist":     {"cluster/gossip", "internal/memnet"},
+	"github.com/hashicorp/memberlist":     {"cluster/gossip", "internal/testkit/memnet"},
 	"github.com/buraksezer/consistent":    {"ring"},
 	"github.com/spf13/":                   {"cmd/spex", "cmd/spex/access", "cmd/spex/backup", "cmd/spex/bench", "cmd/spex/cli", "cmd/spex/cluster", "cmd/spex/drill", "cmd/spex/logfile", "cmd/spex/look", "cmd/spex/notify", "cmd/spex/internal/inputs", "cmd/spex/internal/ingest", "cmd/spex/internal/spec", "cmd/spex/internal/instance", "cmd/spex/internal/model", "cmd/spex/internal/watch", "cmd/spex/internal/logs", "cmd/spex/internal/compare", "cmd/spex/internal/serve"},
 	// Clients must not inherit it.
