@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

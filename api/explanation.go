@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/conformance"
-	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

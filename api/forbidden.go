@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/migration"
-	"github.com/spexio/spex/internal/rules/compile"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"

@@ -1,7 +1,7 @@
 package client
 
 import (
-	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

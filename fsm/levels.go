@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

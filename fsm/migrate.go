@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -8,8 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/internal/conformance"
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rules"
 )
 
 func oneOf(t *rapid.T, list ...string) string { return rapid.SampledFrom(list).Draw(t, "") }

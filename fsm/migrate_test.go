@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/rules"
-	"github.com/spexio/spex/internal/rules/compile"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

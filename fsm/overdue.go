@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

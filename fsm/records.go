@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/kv"
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/rules"
 )
 
 // The records of a shard are in a kv.Store, behind the write-back cache of this file. A record that has changed stays in the

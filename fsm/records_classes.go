@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spexio/spex/internal/kv"
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/rules"
 )
 
 // traits are what lists and timers ask about a record, besides its specification, state and times. The values are stored.

@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/spexio/spex/fsm/tally"
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

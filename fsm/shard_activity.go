@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/spexio/spex/fsm/tally"
-	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/verdict/conformance"
 )
 
 // Activity counts what happened to the instances of a specification, for metrics. It is no part of the state: only the

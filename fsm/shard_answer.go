@@ -2,8 +2,8 @@ package fsm
 
 import (
 	"github.com/spexio/spex/fsm/requests"
-	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

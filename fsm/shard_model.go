@@ -9,8 +9,8 @@ import (
 
 	"github.com/spexio/spex/fsm/versioned"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/lookup"
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

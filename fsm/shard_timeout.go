@@ -3,7 +3,7 @@ package fsm
 import (
 	"time"
 
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
 
-	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/verdict/conformance"
 )
 
 // needs is what an instance must be like to match an expression, as far as an index can tell. Zero values demand

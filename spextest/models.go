@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"

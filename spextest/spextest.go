@@ -47,8 +47,8 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/client/local"
-	"github.com/spexio/spex/internal/rules/compile"
-	"github.com/spexio/spex/internal/specfile"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/specfile"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )

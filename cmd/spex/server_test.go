@@ -15,7 +15,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"

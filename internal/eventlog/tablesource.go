@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/rules"
 	"github.com/spexio/spex/internal/text/jsonrecords"
+	"github.com/spexio/spex/internal/verdict/rules"
 )
 
 // tableSource reads the cases of a table. It reads the whole table before it yields the first case.

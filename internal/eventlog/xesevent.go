@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/logs/xmlscan"
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/rules"
 )
 
 // xesEvent is an event in a compact form, since a trace may have millions.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/eventlog"
-	"github.com/spexio/spex/internal/lookup"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/eventlog"
-	"github.com/spexio/spex/internal/rules"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 )
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/api/graph"
-	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/graphsvg"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/verdict/conformance"
 )
 
 // otherSpecs labels what has no series of its own. Its namespace is empty, which that of no specification is.

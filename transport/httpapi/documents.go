@@ -17,8 +17,8 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/rules/compile"
 	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -11,7 +11,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth/guard"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/rules/compile"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"

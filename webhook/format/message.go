@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spexio/spex/internal/conformance"
 	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/webhook/digest"
 )

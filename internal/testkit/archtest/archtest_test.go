@@ -117,46 +117,46 @@ var layers = map[string][]string{
 
 // internalLayers lists all that an internal package may import. Most import nothing of Spex.
 var internalLayers = map[string][]string{
-	"internal/causes":           {"spec"},
-	"internal/conformance":      {"model", "proto/spex/types/v1"},
-	"internal/conformance/fill": {"internal/conformance", "lts/explain", "model", "proto/spex/types/v1", "proto/spex/v1"},
-	"internal/deviationsum":     {"model", "proto/spex/state/v1", "proto/spex/types/v1"},
-	"internal/drillspec":        {},
-	"internal/eventlog":         {"internal/text/jsonrecords", "internal/logs/xmlscan", "internal/rules", "internal/text/textin", "lts", "proto/spex/types/v1", "spec"},
-	"internal/ingest":           {"client", "internal/ingest/mapping", "internal/ingest/source", "internal/sys/signal", "proto/spex/types/v1", "proto/spex/v1", "spec"},
-	"internal/ingest/expr":      {"internal/text/jsonrecords", "internal/text/wording"},
-	"internal/ingest/jsonl":     {"internal/sys/atomicfile", "internal/ingest/source", "internal/text/jsonrecords", "internal/text/textin"},
-	"internal/ingest/postgres":  {"internal/ingest/source"},
-	"internal/testkit/pgtest":   {"internal/sys/freeport"},
-	"internal/ingest/kafka":     {"internal/ingest/source", "internal/tlsfiles"},
+	"internal/causes":                   {"spec"},
+	"internal/verdict/conformance":      {"model", "proto/spex/types/v1"},
+	"internal/verdict/conformance/fill": {"internal/verdict/conformance", "lts/explain", "model", "proto/spex/types/v1", "proto/spex/v1"},
+	"internal/verdict/deviationsum":     {"model", "proto/spex/state/v1", "proto/spex/types/v1"},
+	"internal/drillspec":                {},
+	"internal/eventlog":                 {"internal/text/jsonrecords", "internal/logs/xmlscan", "internal/verdict/rules", "internal/text/textin", "lts", "proto/spex/types/v1", "spec"},
+	"internal/ingest":                   {"client", "internal/ingest/mapping", "internal/ingest/source", "internal/sys/signal", "proto/spex/types/v1", "proto/spex/v1", "spec"},
+	"internal/ingest/expr":              {"internal/text/jsonrecords", "internal/text/wording"},
+	"internal/ingest/jsonl":             {"internal/sys/atomicfile", "internal/ingest/source", "internal/text/jsonrecords", "internal/text/textin"},
+	"internal/ingest/postgres":          {"internal/ingest/source"},
+	"internal/testkit/pgtest":           {"internal/sys/freeport"},
+	"internal/ingest/kafka":             {"internal/ingest/source", "internal/tlsfiles"},
 	"internal/ingest/mapping": {
 		"internal/ingest/expr", "internal/ingest/jsonl", "internal/ingest/kafka", "internal/ingest/postgres", "internal/ingest/source",
 		"internal/text/jsonrecords", "internal/text/textin", "internal/text/wording", "proto/spex/types/v1", "proto/spex/v1", "spec",
 	},
-	"internal/strict":        {"internal/observed", "proto/spex/v1"},
-	"internal/observed":      {"proto/spex/v1"},
-	"internal/frames":        {"internal/codec", "internal/sys/signal"},
-	"internal/snaprecord":    {"internal/codec", "proto/spex/state/v1"},
-	"internal/direct":        {"internal/codec"},
-	"internal/shardparts":    {"fsm", "fsm/snapshot", "proto/spex/state/v1", "ring/slot"},
-	"internal/changesum":     {"proto/spex/v1"},
-	"internal/statecount":    {"proto/spex/v1"},
-	"internal/migration":     {"fsm", "internal/changesum", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1", "query", "spec"},
-	"internal/node/models":   {"api", "fsm", "internal/sys/failpoint", "internal/sys/signal", "model", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1"},
-	"internal/batch":         {"fsm", "proto/spex/types/v1", "proto/spex/v1", "spec"},
-	"internal/feature":       {},
-	"internal/sys/filesys":   {},
-	"internal/rules":         {"internal/feature", "internal/text/wording", "proto/spex/state/v1", "proto/spex/types/v1", "spec"},
-	"internal/rules/compile": {"internal/rules", "internal/text/wording", "proto/spex/types/v1", "spec"},
-	"internal/lookup":        {"internal/text/wording", "model", "proto/spex/types/v1", "spec"},
-	"internal/graphsvg":      {"lts/draw", "proto/spex/v1"},
-	"internal/logcheck":      {"api/graph", "fsm", "internal/conformance", "internal/eventlog", "internal/graphsvg", "internal/lookup", "internal/rules", "internal/text/wording", "model", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1", "spec"},
-	"internal/kv":            {},
-	"internal/kv/pebblekv":   {"internal/sys/filesys", "internal/kv"},
-	"internal/diskstate":     {"fsm", "fsm/snapshot", "internal/sys/atomicfile", "internal/sys/failpoint", "internal/sys/filesys", "internal/kv", "internal/kv/pebblekv", "internal/sys/signal", "proto/spex/state/v1"},
-	"internal/tokenuse":      {},
-	"internal/specfile":      {"spec"},
-	"internal/workflows":     {"fsm", "fsm/tally", "internal/drillspec"},
+	"internal/strict":                {"internal/observed", "proto/spex/v1"},
+	"internal/observed":              {"proto/spex/v1"},
+	"internal/frames":                {"internal/codec", "internal/sys/signal"},
+	"internal/snaprecord":            {"internal/codec", "proto/spex/state/v1"},
+	"internal/direct":                {"internal/codec"},
+	"internal/shardparts":            {"fsm", "fsm/snapshot", "proto/spex/state/v1", "ring/slot"},
+	"internal/changesum":             {"proto/spex/v1"},
+	"internal/statecount":            {"proto/spex/v1"},
+	"internal/migration":             {"fsm", "internal/changesum", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1", "query", "spec"},
+	"internal/node/models":           {"api", "fsm", "internal/sys/failpoint", "internal/sys/signal", "model", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1"},
+	"internal/batch":                 {"fsm", "proto/spex/types/v1", "proto/spex/v1", "spec"},
+	"internal/feature":               {},
+	"internal/sys/filesys":           {},
+	"internal/verdict/rules":         {"internal/feature", "internal/text/wording", "proto/spex/state/v1", "proto/spex/types/v1", "spec"},
+	"internal/verdict/rules/compile": {"internal/verdict/rules", "internal/text/wording", "proto/spex/types/v1", "spec"},
+	"internal/verdict/lookup":        {"internal/text/wording", "model", "proto/spex/types/v1", "spec"},
+	"internal/graphsvg":              {"lts/draw", "proto/spex/v1"},
+	"internal/logcheck":              {"api/graph", "fsm", "internal/verdict/conformance", "internal/eventlog", "internal/graphsvg", "internal/verdict/lookup", "internal/verdict/rules", "internal/text/wording", "model", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1", "spec"},
+	"internal/kv":                    {},
+	"internal/kv/pebblekv":           {"internal/sys/filesys", "internal/kv"},
+	"internal/diskstate":             {"fsm", "fsm/snapshot", "internal/sys/atomicfile", "internal/sys/failpoint", "internal/sys/filesys", "internal/kv", "internal/kv/pebblekv", "internal/sys/signal", "proto/spex/state/v1"},
+	"internal/tokenuse":              {},
+	"internal/verdict/specfile":      {"spec"},
+	"internal/workflows":             {"fsm", "fsm/tally", "internal/drillspec"},
 }
 
 // pure are the packages whose results depend on their arguments alone: replicas
@@ -164,7 +164,7 @@ var internalLayers = map[string][]string{
 var pure = []string{
 	"auth", "cluster/plan", "query", "fsm", "fsm/callers", "fsm/chunks", "fsm/decode", "fsm/notes", "fsm/reports", "fsm/requests", "fsm/settings", "fsm/snapshot", "fsm/stage", "fsm/tally", "fsm/unknown", "fsm/versioned",
 	"model", "spec", "lts", "lts/hml", "lts/explain", "ring", "ring/slot",
-	"internal/codec", "internal/conformance", "internal/deviationsum", "internal/feature", "internal/kv", "internal/lookup", "internal/rules", "internal/snaprecord", "internal/text/wording",
+	"internal/codec", "internal/verdict/conformance", "internal/verdict/deviationsum", "internal/feature", "internal/kv", "internal/verdict/lookup", "internal/verdict/rules", "internal/snaprecord", "internal/text/wording",
 }
 
 // impure is what a pure package may not import itself.
@@ -195,7 +195,7 @@ var only = map[string][]string{
 	"github.com/spf13/":                   {"cmd/spex", "cmd/spex/access", "cmd/spex/backup", "cmd/spex/bench", "cmd/spex/cli", "cmd/spex/cluster", "cmd/spex/drill", "cmd/spex/logfile", "cmd/spex/look", "cmd/spex/notify", "cmd/spex/internal/inputs", "cmd/spex/internal/ingest", "cmd/spex/internal/spec", "cmd/spex/internal/instance", "cmd/spex/internal/model", "cmd/spex/internal/watch", "cmd/spex/internal/logs", "cmd/spex/internal/compare", "cmd/spex/internal/serve"},
 	// Clients must not inherit it.
 	"github.com/grpc-ecosystem/": {"transport/httpapi", "proto/gateway/spex/v1"},
-	"cel.dev/cel-go/":            {"query", "internal/rules/compile", "internal/ingest/expr"},
+	"cel.dev/cel-go/":            {"query", "internal/verdict/rules/compile", "internal/ingest/expr"},
 	"go.opentelemetry.io/":       {"client/spexotel", "server/tracing"},
 }
 
@@ -285,7 +285,7 @@ func allowed(from, to string) bool {
 		return true
 	case strings.HasPrefix(to, "internal/"):
 		// Clients and servers write the same headers and streams, and read the same files.
-		return !slices.Contains(pure, from) && from != "client" || from == "client" && slices.Contains([]string{"internal/sys/atomicfile", "internal/causes", "internal/changesum", "internal/codec", "internal/conformance/fill", "internal/observed", "internal/frames", "internal/sys/signal", "internal/statecount", "internal/strict", "internal/sys/filelock", "internal/tlsfiles", "internal/tokenuse"}, to)
+		return !slices.Contains(pure, from) && from != "client" || from == "client" && slices.Contains([]string{"internal/sys/atomicfile", "internal/causes", "internal/changesum", "internal/codec", "internal/verdict/conformance/fill", "internal/observed", "internal/frames", "internal/sys/signal", "internal/statecount", "internal/strict", "internal/sys/filelock", "internal/tlsfiles", "internal/tokenuse"}, to)
 	}
 	return slices.Contains(layers[from], to)
 }

@@ -3,7 +3,7 @@ package protocol
 import (
 	"cmp"
 
-	"github.com/spexio/spex/internal/conformance"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

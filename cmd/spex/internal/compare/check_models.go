@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/specfile"
+	"github.com/spexio/spex/internal/verdict/specfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/model"

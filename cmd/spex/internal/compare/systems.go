@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/spexio/spex/internal/specfile"
+	"github.com/spexio/spex/internal/verdict/specfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/ltsfile"
 	"github.com/spexio/spex/model"

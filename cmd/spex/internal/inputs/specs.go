@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/rules/compile"
-	"github.com/spexio/spex/internal/specfile"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/specfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/ltsfile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

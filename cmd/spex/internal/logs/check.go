@@ -21,8 +21,8 @@ import (
 	"github.com/spexio/spex/cmd/spex/logfile"
 	"github.com/spexio/spex/internal/eventlog"
 	"github.com/spexio/spex/internal/logcheck"
-	"github.com/spexio/spex/internal/rules/compile"
 	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/internal/rules/compile"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/spec"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/lookup"
 	"github.com/spexio/spex/internal/migration"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
