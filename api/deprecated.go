@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/codec"
+	"github.com/spexio/spex/internal/wire/codec"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 

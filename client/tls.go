@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/spexio/spex/internal/tlsfiles"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // TLSFiles names PEM files for connections with TLS. The client reads them again before it opens a

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth"
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"
 	"github.com/spexio/spex/model"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"

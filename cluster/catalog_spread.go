@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/gossip"
-	"github.com/spexio/spex/internal/callctx"
 	"github.com/spexio/spex/internal/sys/signal"
+	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard/store"
 )

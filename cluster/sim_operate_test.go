@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/diskspace"
-	"github.com/spexio/spex/internal/certs"
+	"github.com/spexio/spex/internal/wire/certs"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard/store"
 )

@@ -3,7 +3,7 @@ package shard
 import (
 	"time"
 
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 )
 
 // EntryTimes is where the time of a log entry went on its leader. All commands of an entry share it.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/access"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/certs"
+	"github.com/spexio/spex/internal/wire/certs"
 )
 
 // TestCertCommands: the files fit together, only their owner reads the keys, and nothing is overwritten.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/codec"
+	"github.com/spexio/spex/internal/wire/codec"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/stats"
 
 	"github.com/spexio/spex/cluster"
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/spexio/spex/internal/tlsfiles"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // The flags of secured servers. Both systems have the same certificate, TLS for clients, and mTLS between servers.

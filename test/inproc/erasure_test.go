@@ -20,8 +20,8 @@ import (
 
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/callctx"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/wire/callctx"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"

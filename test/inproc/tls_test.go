@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/certs"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/wire/certs"
 	"github.com/spexio/spex/server"
 )
 

@@ -22,8 +22,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/spexio/spex/auth/guard"
-	"github.com/spexio/spex/internal/callctx"
 	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/wire/callctx"
 )
 
 var (

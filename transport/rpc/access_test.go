@@ -20,7 +20,7 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/auth/guard"
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/spexio/spex/auth/guard"
-	"github.com/spexio/spex/internal/direct"
-	"github.com/spexio/spex/internal/frames"
+	"github.com/spexio/spex/internal/wire/direct"
+	"github.com/spexio/spex/internal/wire/frames"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth/guard"
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/spexio/spex/api"
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/spexio/spex/auth/guard"
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

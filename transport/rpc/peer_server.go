@@ -11,7 +11,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/frames"
+	"github.com/spexio/spex/internal/wire/frames"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 )
 
 // DefaultSlowRequest is how long a request may take before the log says where its time went.

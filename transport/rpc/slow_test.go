@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/callctx"
+	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/shard"
 )
 

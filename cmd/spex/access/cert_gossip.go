@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/certs"
+	"github.com/spexio/spex/internal/wire/certs"
 )
 
 // GossipKeysJSON is the result of spex cert gossip.

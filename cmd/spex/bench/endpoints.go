@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/tlsfiles"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 // endpoints are servers that take calls in turn, without retries and regardless of who leads. Spex and

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/tlsfiles"
+	"github.com/spexio/spex/internal/wire/tlsfiles"
 )
 
 const dialTimeout = 5 * time.Second

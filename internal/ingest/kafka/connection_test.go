@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/spexio/spex/internal/certs"
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/wire/certs"
 )
 
 const secret = "s3cret-word"

@@ -128,16 +128,16 @@ var internalLayers = map[string][]string{
 	"internal/ingest/jsonl":             {"internal/sys/atomicfile", "internal/ingest/source", "internal/text/jsonrecords", "internal/text/textin"},
 	"internal/ingest/postgres":          {"internal/ingest/source"},
 	"internal/testkit/pgtest":           {"internal/sys/freeport"},
-	"internal/ingest/kafka":             {"internal/ingest/source", "internal/tlsfiles"},
+	"internal/ingest/kafka":             {"internal/ingest/source", "internal/wire/tlsfiles"},
 	"internal/ingest/mapping": {
 		"internal/ingest/expr", "internal/ingest/jsonl", "internal/ingest/kafka", "internal/ingest/postgres", "internal/ingest/source",
 		"internal/text/jsonrecords", "internal/text/textin", "internal/text/wording", "proto/spex/types/v1", "proto/spex/v1", "spec",
 	},
 	"internal/strict":                {"internal/observed", "proto/spex/v1"},
 	"internal/observed":              {"proto/spex/v1"},
-	"internal/frames":                {"internal/codec", "internal/sys/signal"},
-	"internal/snaprecord":            {"internal/codec", "proto/spex/state/v1"},
-	"internal/direct":                {"internal/codec"},
+	"internal/wire/frames":           {"internal/wire/codec", "internal/sys/signal"},
+	"internal/snaprecord":            {"internal/wire/codec", "proto/spex/state/v1"},
+	"internal/wire/direct":           {"internal/wire/codec"},
 	"internal/shardparts":            {"fsm", "fsm/snapshot", "proto/spex/state/v1", "ring/slot"},
 	"internal/changesum":             {"proto/spex/v1"},
 	"internal/statecount":            {"proto/spex/v1"},
@@ -164,7 +164,7 @@ var internalLayers = map[string][]string{
 var pure = []string{
 	"auth", "cluster/plan", "query", "fsm", "fsm/callers", "fsm/chunks", "fsm/decode", "fsm/notes", "fsm/reports", "fsm/requests", "fsm/settings", "fsm/snapshot", "fsm/stage", "fsm/tally", "fsm/unknown", "fsm/versioned",
 	"model", "spec", "lts", "lts/hml", "lts/explain", "ring", "ring/slot",
-	"internal/codec", "internal/verdict/conformance", "internal/verdict/deviationsum", "internal/feature", "internal/kv", "internal/verdict/lookup", "internal/verdict/rules", "internal/snaprecord", "internal/text/wording",
+	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/deviationsum", "internal/feature", "internal/kv", "internal/verdict/lookup", "internal/verdict/rules", "internal/snaprecord", "internal/text/wording",
 }
 
 // impure is what a pure package may not import itself.
@@ -285,7 +285,7 @@ func allowed(from, to string) bool {
 		return true
 	case strings.HasPrefix(to, "internal/"):
 		// Clients and servers write the same headers and streams, and read the same files.
-		return !slices.Contains(pure, from) && from != "client" || from == "client" && slices.Contains([]string{"internal/sys/atomicfile", "internal/causes", "internal/changesum", "internal/codec", "internal/verdict/conformance/fill", "internal/observed", "internal/frames", "internal/sys/signal", "internal/statecount", "internal/strict", "internal/sys/filelock", "internal/tlsfiles", "internal/tokenuse"}, to)
+		return !slices.Contains(pure, from) && from != "client" || from == "client" && slices.Contains([]string{"internal/sys/atomicfile", "internal/causes", "internal/changesum", "internal/wire/codec", "internal/verdict/conformance/fill", "internal/observed", "internal/wire/frames", "internal/sys/signal", "internal/statecount", "internal/strict", "internal/sys/filelock", "internal/wire/tlsfiles", "internal/tokenuse"}, to)
 	}
 	return slices.Contains(layers[from], to)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/access"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/certs"
+	"github.com/spexio/spex/internal/wire/certs"
 	"github.com/spexio/spex/server"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spexio/spex/internal/certs"
+	"github.com/spexio/spex/internal/wire/certs"
 )
 
 // start is the present time of the tests without a clock of their own.

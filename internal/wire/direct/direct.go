@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/stats"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/codec"
+	"github.com/spexio/spex/internal/wire/codec"
 )
 
 // Conn is a client connection that calls the methods given to Handle itself. Set it up before the first call; then it is safe

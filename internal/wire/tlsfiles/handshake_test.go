@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/spexio/spex/internal/certs"
+	"github.com/spexio/spex/internal/wire/certs"
 )
 
 // meet lets a client connect to a server, and returns what each of them says about it. A client that is
