@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/snaprecord"
+	"github.com/spexio/spex/internal/storage/snaprecord"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/snapshot"
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

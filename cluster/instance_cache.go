@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/sys/filesys"
 )
 

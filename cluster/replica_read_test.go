@@ -10,7 +10,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/internal/catalogtest"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 )
 
 // The kinds of keys in the store of a shard. Numbers and times are big endian, so that keys sort by them. No key has the slot:

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 )
 
 const (

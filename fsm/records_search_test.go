@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 )
 
 // narrow makes the shard ignore the records of all other slots, in a time that does not depend on their number. The caller holds

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 )
 
 // recordsView has the records of one moment: those of a view of the store, and over them the changed ones.

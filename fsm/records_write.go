@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/ring/slot"
 )
 

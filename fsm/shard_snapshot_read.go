@@ -11,8 +11,8 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/fsm/versioned"
-	"github.com/spexio/spex/internal/kv"
-	"github.com/spexio/spex/internal/snaprecord"
+	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/storage/snaprecord"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

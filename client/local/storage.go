@@ -19,7 +19,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/sys/filesys"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/spexio/spex/internal/snaprecord"
+	"github.com/spexio/spex/internal/storage/snaprecord"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

@@ -16,8 +16,8 @@ import (
 	"syscall"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/kv"
-	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/sys/filesys"
 	"github.com/spexio/spex/internal/sys/signal"
 )

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 

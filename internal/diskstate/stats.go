@@ -3,7 +3,7 @@ package diskstate
 import (
 	"time"
 
-	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 )
 
 // Stats are the figures of one machine.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/snapshot"
-	"github.com/spexio/spex/internal/kv/pebblekv"
+	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"
 )

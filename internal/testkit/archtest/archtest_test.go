@@ -136,7 +136,7 @@ var internalLayers = map[string][]string{
 	"internal/strict":                {"internal/observed", "proto/spex/v1"},
 	"internal/observed":              {"proto/spex/v1"},
 	"internal/wire/frames":           {"internal/wire/codec", "internal/sys/signal"},
-	"internal/snaprecord":            {"internal/wire/codec", "proto/spex/state/v1"},
+	"internal/storage/snaprecord":    {"internal/wire/codec", "proto/spex/state/v1"},
 	"internal/wire/direct":           {"internal/wire/codec"},
 	"internal/shardparts":            {"fsm", "fsm/snapshot", "proto/spex/state/v1", "ring/slot"},
 	"internal/changesum":             {"proto/spex/v1"},
@@ -151,9 +151,9 @@ var internalLayers = map[string][]string{
 	"internal/verdict/lookup":        {"internal/text/wording", "model", "proto/spex/types/v1", "spec"},
 	"internal/graphsvg":              {"lts/draw", "proto/spex/v1"},
 	"internal/logcheck":              {"api/graph", "fsm", "internal/verdict/conformance", "internal/eventlog", "internal/graphsvg", "internal/verdict/lookup", "internal/verdict/rules", "internal/text/wording", "model", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1", "spec"},
-	"internal/kv":                    {},
-	"internal/kv/pebblekv":           {"internal/sys/filesys", "internal/kv"},
-	"internal/diskstate":             {"fsm", "fsm/snapshot", "internal/sys/atomicfile", "internal/sys/failpoint", "internal/sys/filesys", "internal/kv", "internal/kv/pebblekv", "internal/sys/signal", "proto/spex/state/v1"},
+	"internal/storage/kv":            {},
+	"internal/storage/kv/pebblekv":   {"internal/sys/filesys", "internal/storage/kv"},
+	"internal/diskstate":             {"fsm", "fsm/snapshot", "internal/sys/atomicfile", "internal/sys/failpoint", "internal/sys/filesys", "internal/storage/kv", "internal/storage/kv/pebblekv", "internal/sys/signal", "proto/spex/state/v1"},
 	"internal/tokenuse":              {},
 	"internal/verdict/specfile":      {"spec"},
 	"internal/workflows":             {"fsm", "fsm/tally", "internal/drillspec"},
@@ -164,7 +164,7 @@ var internalLayers = map[string][]string{
 var pure = []string{
 	"auth", "cluster/plan", "query", "fsm", "fsm/callers", "fsm/chunks", "fsm/decode", "fsm/notes", "fsm/reports", "fsm/requests", "fsm/settings", "fsm/snapshot", "fsm/stage", "fsm/tally", "fsm/unknown", "fsm/versioned",
 	"model", "spec", "lts", "lts/hml", "lts/explain", "ring", "ring/slot",
-	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/deviationsum", "internal/feature", "internal/kv", "internal/verdict/lookup", "internal/verdict/rules", "internal/snaprecord", "internal/text/wording",
+	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/deviationsum", "internal/feature", "internal/storage/kv", "internal/verdict/lookup", "internal/verdict/rules", "internal/storage/snaprecord", "internal/text/wording",
 }
 
 // impure is what a pure package may not import itself.
@@ -188,8 +188,8 @@ var only = map[string][]string{
 	"github.com/hashicorp/raft/":          {"shard", "shard/store", "transport/rpc"},
 	"github.com/hashicorp/raft-boltdb/v2": {"shard/store"},
 	"go.etcd.io/bbolt":                    {"shard/store"},
-	"github.com/cockroachdb/pebble/v2":    {"shard/store", "client/local", "internal/kv/pebblekv"},
-	"github.com/cockroachdb/pebble/v2/":   {"shard/store", "client/local", "internal/sys/filesys", "internal/kv/pebblekv"},
+	"github.com/cockroachdb/pebble/v2":    {"shard/store", "client/local", "internal/storage/kv/pebblekv"},
+	"github.com/cockroachdb/pebble/v2/":   {"shard/store", "client/local", "internal/sys/filesys", "internal/storage/kv/pebblekv"},
 	"github.com/hashicorp/memberlist":     {"cluster/gossip", "internal/testkit/memnet"},
 	"github.com/buraksezer/consistent":    {"ring"},
 	"github.com/spf13/":                   {"cmd/spex", "cmd/spex/access", "cmd/spex/backup", "cmd/spex/bench", "cmd/spex/cli", "cmd/spex/cluster", "cmd/spex/drill", "cmd/spex/logfile", "cmd/spex/look", "cmd/spex/notify", "cmd/spex/internal/inputs", "cmd/spex/internal/ingest", "cmd/spex/internal/spec", "cmd/spex/internal/instance", "cmd/spex/internal/model", "cmd/spex/internal/watch", "cmd/spex/internal/logs", "cmd/spex/internal/compare", "cmd/spex/internal/serve"},

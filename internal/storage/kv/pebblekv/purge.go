@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/testkit/long"
 )
 

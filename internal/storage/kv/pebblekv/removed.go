@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 )
 
 // removedKey has Store.Removed as of the last batch.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/kv"
+	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/sys/cputime"
 )
 
