@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/migration"
+	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/shardparts"
+	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/sys/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )

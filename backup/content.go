@@ -13,7 +13,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/snapshot"
-	"github.com/spexio/spex/internal/shardparts"
+	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/deviationsum"
 	"github.com/spexio/spex/internal/verdict/rules"

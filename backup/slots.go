@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/shardparts"
+	"github.com/spexio/spex/internal/node/shardparts"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/cluster/states"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/shardparts"
+	"github.com/spexio/spex/internal/node/shardparts"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

@@ -7,7 +7,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/migration"
+	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/route"
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/sys/filesys"
 )

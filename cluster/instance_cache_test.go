@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )

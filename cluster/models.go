@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/workflows"
+	"github.com/spexio/spex/internal/node/workflows"
 )
 
 // Models returns the models of all versions of all specifications, as this node knows them.

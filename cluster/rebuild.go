@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/internal/survey"
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/sys/filesys"
 	"github.com/spexio/spex/internal/sys/signal"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/batch"
+	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/callctx"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"

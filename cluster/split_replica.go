@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/sys/signal"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"

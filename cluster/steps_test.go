@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/batch"
+	"github.com/spexio/spex/internal/node/batch"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
+	"github.com/spexio/spex/internal/node/workflows"
 	"github.com/spexio/spex/internal/wire/protocol"
-	"github.com/spexio/spex/internal/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/server/metrics"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 )
 
 // Seed lets a group begin with the state that its machine has on disk, which must be durable: as if these voters had

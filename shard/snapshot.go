@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/timers"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/model"

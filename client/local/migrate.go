@@ -5,7 +5,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/migration"
+	"github.com/spexio/spex/internal/node/migration"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

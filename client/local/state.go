@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
 	"github.com/spexio/spex/internal/sys/filesys"
 )

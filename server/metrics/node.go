@@ -9,8 +9,8 @@ import (
 
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/diskstate"
-	"github.com/spexio/spex/internal/workflows"
+	"github.com/spexio/spex/internal/node/diskstate"
+	"github.com/spexio/spex/internal/node/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/shard/store"

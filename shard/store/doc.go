@@ -18,7 +18,7 @@
 // recent.go), so that raft does not read back what it has just appended.
 //
 // From feature level 8 on, the snapshot of a shard is a marker of a few bytes, which names
-// a checkpoint in state/ (see internal/diskstate). This package treats it like any other.
+// a checkpoint in state/ (see internal/node/diskstate). This package treats it like any other.
 //
 // # Assumptions
 //

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster"
-	"github.com/spexio/spex/internal/diskstate"
+	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"

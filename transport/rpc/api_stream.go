@@ -10,7 +10,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/batch"
+	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/sys/workers"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/batch"
+	"github.com/spexio/spex/internal/node/batch"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

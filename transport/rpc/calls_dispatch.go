@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/batch"
+	"github.com/spexio/spex/internal/node/batch"
 	"github.com/spexio/spex/internal/wire/callctx"
 	"github.com/spexio/spex/internal/wire/codec"
 	"github.com/spexio/spex/internal/wire/frames"

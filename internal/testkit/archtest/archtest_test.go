@@ -138,12 +138,12 @@ var internalLayers = map[string][]string{
 	"internal/wire/frames":           {"internal/wire/codec", "internal/sys/signal"},
 	"internal/storage/snaprecord":    {"internal/wire/codec", "proto/spex/state/v1"},
 	"internal/wire/direct":           {"internal/wire/codec"},
-	"internal/shardparts":            {"fsm", "fsm/snapshot", "proto/spex/state/v1", "ring/slot"},
+	"internal/node/shardparts":       {"fsm", "fsm/snapshot", "proto/spex/state/v1", "ring/slot"},
 	"internal/changesum":             {"proto/spex/v1"},
 	"internal/statecount":            {"proto/spex/v1"},
-	"internal/migration":             {"fsm", "internal/changesum", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1", "query", "spec"},
+	"internal/node/migration":        {"fsm", "internal/changesum", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1", "query", "spec"},
 	"internal/node/models":           {"api", "fsm", "internal/sys/failpoint", "internal/sys/signal", "model", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1"},
-	"internal/batch":                 {"fsm", "proto/spex/types/v1", "proto/spex/v1", "spec"},
+	"internal/node/batch":            {"fsm", "proto/spex/types/v1", "proto/spex/v1", "spec"},
 	"internal/feature":               {},
 	"internal/sys/filesys":           {},
 	"internal/verdict/rules":         {"internal/feature", "internal/text/wording", "proto/spex/state/v1", "proto/spex/types/v1", "spec"},
@@ -153,10 +153,10 @@ var internalLayers = map[string][]string{
 	"internal/logcheck":              {"api/graph", "fsm", "internal/verdict/conformance", "internal/eventlog", "internal/graphsvg", "internal/verdict/lookup", "internal/verdict/rules", "internal/text/wording", "model", "proto/spex/state/v1", "proto/spex/types/v1", "proto/spex/v1", "spec"},
 	"internal/storage/kv":            {},
 	"internal/storage/kv/pebblekv":   {"internal/sys/filesys", "internal/storage/kv"},
-	"internal/diskstate":             {"fsm", "fsm/snapshot", "internal/sys/atomicfile", "internal/sys/failpoint", "internal/sys/filesys", "internal/storage/kv", "internal/storage/kv/pebblekv", "internal/sys/signal", "proto/spex/state/v1"},
+	"internal/node/diskstate":        {"fsm", "fsm/snapshot", "internal/sys/atomicfile", "internal/sys/failpoint", "internal/sys/filesys", "internal/storage/kv", "internal/storage/kv/pebblekv", "internal/sys/signal", "proto/spex/state/v1"},
 	"internal/tokenuse":              {},
 	"internal/verdict/specfile":      {"spec"},
-	"internal/workflows":             {"fsm", "fsm/tally", "internal/drillspec"},
+	"internal/node/workflows":        {"fsm", "fsm/tally", "internal/drillspec"},
 }
 
 // pure are the packages whose results depend on their arguments alone: replicas

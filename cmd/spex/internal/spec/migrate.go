@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/migration"
+	"github.com/spexio/spex/internal/node/migration"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

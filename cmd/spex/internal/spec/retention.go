@@ -8,7 +8,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/migration"
+	"github.com/spexio/spex/internal/node/migration"
 	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
