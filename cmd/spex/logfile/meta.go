@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 )
 
 // MetaColumn reads a value of --meta or --data, which is COLUMN or KEY=COLUMN.

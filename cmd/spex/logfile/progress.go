@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 )
 
 // ShowProgress draws how much of a log has been read, if standard error is a terminal, until stop is called. stop may be called

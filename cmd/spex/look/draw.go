@@ -7,7 +7,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/graphsvg"
+	"github.com/spexio/spex/internal/logs/graphsvg"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

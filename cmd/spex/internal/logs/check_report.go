@@ -8,8 +8,8 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/eventlog"
-	"github.com/spexio/spex/internal/logcheck"
+	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/spec"
 )
 

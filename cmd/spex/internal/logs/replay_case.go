@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/eventlog"
-	"github.com/spexio/spex/internal/logcheck"
+	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/logs/logcheck"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )

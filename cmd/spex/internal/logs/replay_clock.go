@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 )
 
 // logClock makes the times of a log decide about deadlines, in place of the clock of the cluster.

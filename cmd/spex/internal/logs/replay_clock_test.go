@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 )
 
 // The first cases of a large XES file are played before its last ones are read.

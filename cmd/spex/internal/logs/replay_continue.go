@@ -9,7 +9,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/logcheck"
+	"github.com/spexio/spex/internal/logs/logcheck"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/eventlog"
-	"github.com/spexio/spex/internal/logcheck"
+	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/logs/logcheck"
 )
 
 // tieCount counts the cases with a deviation that depends on the order of equal times. It is safe for concurrent use.

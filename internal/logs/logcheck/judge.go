@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"

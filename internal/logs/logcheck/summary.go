@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/api/graph"
-	"github.com/spexio/spex/internal/graphsvg"
+	"github.com/spexio/spex/internal/logs/graphsvg"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

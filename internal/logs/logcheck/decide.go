@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/text/wording"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

@@ -9,7 +9,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 )
 
 // Repeats counts the rows of a log of states alone that repeat the state of their case. They are no steps, and do not count as events.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 )

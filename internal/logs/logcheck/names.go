@@ -3,7 +3,7 @@ package logcheck
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/eventlog"
+	"github.com/spexio/spex/internal/logs/eventlog"
 )
 
 // Limits of the search for another order of equal times. Beyond them, a finding stays unmarked.
