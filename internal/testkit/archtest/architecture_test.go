@@ -153,23 +153,3 @@ func TestArchitectureNamesWhatExists(t *testing.T) {
 		t.Error("the text names no function")
 	}
 }
-
-// TestArchitectureHasAllPackages compares the table of packages with the one of layers.
-func TestArchitectureHasAllPackages(t *testing.T) {
-	var listed []string
-	for _, row := range rows(section(t, read(t, architecture), "Packages"))[1:] {
-		for _, m := range codeSpan.FindAllStringSubmatch(row[0], -1) {
-			listed = append(listed, m[1])
-		}
-	}
-	for name := range layers {
-		if !strings.HasPrefix(name, "examples/") && !slices.Contains(listed, name) {
-			t.Errorf("%s: the table of packages does not have %s", architecture, name)
-		}
-	}
-	for _, name := range listed {
-		if _, known := layers[name]; !known && internalLayers[name] == nil && !isTest(name) && name != "proto" && name != "internal" && !slices.Contains(forUsers, name) {
-			t.Errorf("%s: there is no package %s", architecture, name)
-		}
-	}
-}

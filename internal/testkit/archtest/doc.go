@@ -1,3 +1,3 @@
 // Package archtest has no code of its own: its tests hold the repository to its
-// architecture, package by package.
+// architecture.
 package archtest

@@ -1,0 +1,130 @@
+package archtest
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layers has the folders of the module, from the top down. A package may import from its own folder and from lower layers. It
+// belongs to the longest folder that its path begins with, so a new package in one of these folders needs no entry.
+var layers = [][]string{
+	{"test"},
+	{"internal/testkit", "examples", "cmd"},
+	{"internal/ingest", "backup", "drill", "spextest", "transport"},
+	{"server", "client/local", "internal/logs"},
+	{"client", "cluster", "transport/rpc", "transport/httpapi", "webhook", "console"},
+	{"internal/node/models"},
+	{"api", "shard", "auth/guard"},
+	{"internal/node"},
+	{"query"},
+	{"fsm"},
+	{"internal/storage", "auth"},
+	{"internal/wire"},
+	{"internal/verdict"},
+	{"model"},
+	{"spec"},
+	{"internal/feature"},
+	{"fsm/refusal"},
+	{"lts", "ring", "proto"},
+	{"internal/text"},
+	{"internal/sys"},
+}
+
+// place returns the folder of a package and its layer, or "" and -1.
+func place(name string) (folder string, layer int) {
+	for ; name != "."; name = path.Dir(name) {
+		if i := slices.IndexFunc(layers, func(l []string) bool { return slices.Contains(l, name) }); i >= 0 {
+			return name, i
+		}
+	}
+	return "", -1
+}
+
+// objection returns why one package of the module must not import another, or "".
+func objection(from, to string) string {
+	own, upper := place(from)
+	other, lower := place(to)
+	switch {
+	case own == "examples" && to != "client" && other != "proto":
+		return "a program of a user needs one package of ours"
+	case slices.Contains(pure, from) && !slices.Contains(pure, to) && other != "proto":
+		return "a pure package imports only pure ones"
+	case own != other && lower <= upper:
+		return other + " is not in a layer below " + own
+	}
+	return ""
+}
+
+func TestImportsRunOneWay(t *testing.T) {
+	used := map[string]bool{}
+	for _, p := range list(t) {
+		from := short(p.ImportPath)
+		folder, _ := place(path.Clean(from))
+		if used[folder] = true; folder == "" {
+			t.Errorf("%s is in no layer: move it into one of their folders", p.ImportPath)
+			continue
+		}
+		if path.Base(from) == "util" || strings.Count(strings.Replace(from[len(folder):], "/internal/", "/", 1), "/") > depthBelow(folder) {
+			t.Errorf("%s: packages lie close to the folder of their layer, and none is a drawer", from)
+		}
+		for _, imported := range p.Imports {
+			if to := short(imported); to != "" && objection(from, to) != "" {
+				t.Errorf("%s imports %s: %s", from, to, objection(from, to))
+			}
+		}
+	}
+	for _, folder := range slices.Concat(layers...) {
+		if !used[folder] {
+			t.Errorf("%s is in a layer, but has no package", folder)
+		}
+	}
+}
+
+// depthBelow returns how many folders may lie between the folder of a layer and a package. A folder "internal" does not count.
+func depthBelow(folder string) int {
+	switch {
+	case folder == "proto":
+		return 3
+	case folder == "cmd" || isInternal(folder):
+		return 2
+	}
+	return 1
+}
+
+func TestTheLayersSeeWrongImports(t *testing.T) {
+	for _, tt := range []struct {
+		from, to string
+		allowed  bool
+	}{
+		{"cmd/spex", "transport", true},
+		{"cmd/spex", "cmd/spex/cli", true},
+		{"cmd/spex", "test/e2e", false},
+		{"cmd/spex", "internal/testkit/launch", false},
+		{"test/e2e", "internal/testkit/launch", true},
+		{"client", "cmd/spex/cli", false},
+		{"client", "cluster", false},
+		{"client/internal/spool", "client/local", false},
+		{"cluster", "transport", false},
+		{"cluster/internal/route", "transport/rpc", false},
+		{"transport/rpc", "cluster", false},
+		{"shard", "cluster", false},
+		{"fsm", "shard", false},
+		{"fsm", "internal/sys/atomicfile", false},
+		{"fsm", "internal/verdict/rules", true},
+		{"fsm", "proto/spex/state/v1", true},
+		{"lts", "spec", false},
+		{"ring", "proto/spex/types/v1", false},
+		{"internal/sys/atomicfile", "spec", false},
+		{"internal/wire/protocol", "internal/node/batch", false},
+		{"internal/logs/eventlog", "internal/ingest/source", false},
+		{"internal/logs/eventlog", "spec", true},
+		{"proto/spex/v1", "spec", false},
+		{"examples/first", "spec", false},
+	} {
+		if why := objection(tt.from, tt.to); (why == "") != tt.allowed {
+			t.Errorf("%s imports %s: objection %q, want allowed = %v", tt.from, tt.to, why, tt.allowed)
+		}
+	}
+}
