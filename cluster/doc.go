@@ -7,6 +7,8 @@
 // instance's shard, at most one hop away: a node that does not lead answers
 // with the leader it knows, and the node that received the request tries that leader.
 //
+// Node is a front. Its rooms are the packages in the folder internal, and replicaSet; node_rooms.go gives them what they need.
+//
 // # Who decides what
 //
 // Gossip reports which nodes exist, and decides nothing. The ring proposes placements. The
@@ -20,4 +22,13 @@
 // learned steps to the catalog, and installs models and their modes on the shard
 // (sync.go). Both tasks compare the states of the machines, so they can miss events
 // without harm, and both may propose the same command twice.
+//
+// # Replicas that are lost, or return
+//
+// A server that lost its disk is a new node, because a voter that has forgotten what it acknowledged could lose it for
+// all. If a node deletes its replica of a shard and gets a new one later, the new one does not know what the old one
+// acknowledged, or for whom it voted. A leader or a candidate that was cut off in between might still count on it. So
+// the node's log store remembers the deletion and the term. The new replica begins in that term, obeys no earlier
+// leader, and neither votes nor asks for votes before it has caught up. A replica that is new to its node votes at
+// once: shards are formed by such votes.
 package cluster

@@ -8,4 +8,99 @@
 //
 // One goroutine calls Apply and Restore. Any number of goroutines may call the read methods concurrently; the
 // values that these return are immutable.
+//
+// # Records of instances
+//
+//   - The cache decides nothing. A changed record overrides what the store and its indexes say. Lists and timers look
+//     through the changed records, which are few, so a step maintains no index at all. Lists read the store past the
+//     cache, and without the lock unless two checkpoints overtake them.
+//   - One index serves lists and deadlines. A class has the instances of one version, state and set of flags (off the
+//     model, overdue, with findings, which deadlines apply), by the time of their last step. Timeouts and prunes are a
+//     constant after that time. For another order a list either walks through all instances, or sorts the keys of the
+//     selected classes, whichever the counts say is cheaper. Classes count their instances by slot, so neither the
+//     console nor a split has to count.
+//   - A record spells its names. A dictionary would have to follow copies, splits and erasures; compression saves
+//     nearly as much.
+//   - A record is read and written whole. That suits lifecycles. A busy instance with a long history stays open in the
+//     cache, and is written once for each checkpoint.
+//   - A failed read ends Apply, and the shard refuses everything from then on (Shard.Err). It never means that there is
+//     no record.
+//
+// # Request ids
+//
+// Request ids make writes idempotent. The rules (docs/api.md) limit not only how long a shard remembers the request ids
+// of an instance, but also how many. Otherwise a counter with 100 steps a second would hold millions of ids in memory
+// and in every snapshot. The length of the history cannot be the bound, since a specification may set it to 1.
+//
+// Once an id without a time is forgotten, a late retry looks like a new request. So that it cannot begin an instance
+// again, the shard keeps the id that began an instance for as long as the instance exists. The tombstone of a deleted
+// instance with such ids is kept for the whole window; other tombstones may be dropped earlier. For programs that
+// number their steps with expected_seq, the step at a place counts as the same once its request is forgotten, if it has
+// the same action and state. So spex replay can be repeated at any time.
+//
+// Clients have clock skew. When the window forgets a request whose id has a time in the future of the log, it does not
+// refuse all ids up to that time, or one fast clock would lock out every correct client. It remembers a hash of each
+// such id until it forgets requests from after that time, but of at most 4,096 ids: beyond that, it does refuse all ids
+// up to the time of the one that it forgets.
+//
+// # What is forgotten
+//
+// Each shard also keeps one point in time. It returns OUTCOME_UNKNOWN to a request from before it whose id it does not
+// know: it may have forgotten that request together with its tombstone. Otherwise, after the window is made longer, a
+// late retry could be applied twice, because its tombstone was dropped under the shorter window.
+//
+// # Positions
+//
+// Request ids alone fail for a source that is read again: they expire, and an update that changed no state looks like a
+// forbidden step the second time. So each identifier keeps the last position of each source. To keep it for good would
+// cost memory for every instance that ever was. When a tombstone expires, its global positions pass into one mark for
+// each source and specification instead: all that lies before the mark was read long ago.
+//
+// The positions of an erased instance must go at once, and may be ahead of records that are still on their way. Their
+// mark counts only for one of 4,096 groups of identifiers. A restore gives every shard all marks, since identifiers
+// change their shards.
+//
+// # Look-ups
+//
+// Bisimilarity cannot tell approved from denied if both have the same future. So where the names are the
+// specification's, they decide. A look-up is cheap and exact, so every replica does it while it applies the step, and a
+// bad deploy causes no further log entries.
+//
+//   - The state has only the reason. Readers add the sentence, so equal judgements share their memory, and a release
+//     may reword them.
+//   - A step that skips internal steps counts for the transitions that it stands for. Coverage and seals then see only
+//     specified transitions.
+//   - Steps out of an unknown state count under the step that led there. Otherwise one bug would be listed once for
+//     each later action.
+//   - A shard knows which transitions are accepted. A learned model is also judged without them, so that they excuse no
+//     other step.
+//
+// # Versions of a model
+//
+// A shard keeps an older version exactly as long as a step awaits a verdict by it.
+//
+// # Runs that leave the model
+//
+// One harmless deviation could hide every violation after it (docs/api.md). A shard therefore also follows the instance
+// through the specification. It begins at the first step that a sealed model does not know, or, while the model learns,
+// that the specification does not have: it keeps the places where the instance may be, the frontier, and moves it with
+// every step. When no place is left, the run violates the specification, whatever the model holds.
+//
+//   - The table that moves the frontier comes with the version of the specification. If Apply computed it, a release
+//     that numbers the places differently would make another state of the same log. For the same reason, the sentence
+//     that explains a violation is not part of the state.
+//   - A frontier of more than 1,024 places counts as anywhere: a violation may then be missed, but none is reported
+//     falsely.
+//   - A step that a look-up or a person has allowed is never a violation. After it the instance may be anywhere.
+//   - Only the step at which a violation is noticed can be rejected for it. One violation should not make every later
+//     step an error.
+//
+// # Dry runs and migrations
+//
+// A dry run (docs/changing.md) stores histories again in a shard of its own (Trial), so no second judge can drift from
+// the first.
+//
+// A migration is planned by a read, and each entry checks its instances again (Shard.applyMigrate). An instance
+// remembers which version judged which steps. That does not count as a use of the version, or a migration would never
+// let one retire.
 package fsm

@@ -14,9 +14,6 @@
 // A new leader first commits and applies the command Lead{term}. Until then it proposes
 // no other command and answers no linearizable read (leader.go).
 //
-// For a linearizable read the leader asks the voters whether they are still in its term.
-// One such round serves all reads that wait (read.go has the argument).
-//
 // An entry that the machine cannot apply halts the group on this node: the machine
 // applies no later entry, the group takes no snapshot and shuts Raft down, and the
 // process lives on (halt.go).
@@ -45,4 +42,42 @@
 //     group they belong to. The default sink discards them, and no part of Spex may
 //     install another sink. A group reports its numbers in its Status instead.
 //   - Raft's addresses are node ids; the transport finds the network address.
+//
+// # Logs and batches
+//
+// Syncs and the work for each entry dominate the cost of a step. So concurrent commands of a shard share an entry, and
+// one entry of a shard is in flight at a time. An idle shard responds at once. With eight or more commands under way,
+// the next entry waits until most callers have sent again (Group.linger). That wait is limited to the time that the
+// last entry took, and to 10 ms.
+//
+// The leader syncs an entry while its followers do. Raft counts a follower's copy only when the leader's own copy is on
+// disk, so a response still means that a majority has synced the entry.
+//
+// The commands of each caller (the principal, or the connection of one without a name) wait in a lane of their own. If
+// several callers have commands, each gets at most a quarter of an entry, in turn, and the last quarter of the queue is
+// for callers with few commands. A lone caller fills whole entries. Calls other than single steps take turns by stream
+// too, while several streams are busy: thousands at once would only wait for the processors, in front of everybody
+// else.
+//
+// # Linearizable reads
+//
+// Raft's own check of a leader also counts replicas without a vote, and responses from before the read. A lease would
+// depend on clocks. So the leader asks the voters for their term after the read arrived. One round serves all reads
+// that wait. The comment of Group.ReadIndex has the proof.
+//
+// # Failover
+//
+// A follower of hashicorp/raft looks for a lost leader at random moments, one to two timeouts apart. Voters that have
+// not looked yet refuse their vote. Shorter timeouts would make a busy machine lose leaders for nothing. So followers
+// find out together, in two stages (docs/configuration.md has the times):
+//
+//  1. After a short silence a follower checks whether the leader's process is gone: its address refuses connections, or
+//     the process there says that it does not lead. This tells a dead process from a slow one without waiting.
+//  2. After a silence of nearly a heartbeat timeout a leader is suspected although its process may run: it hangs, or is
+//     cut off.
+//
+// The follower then asks the other voters. With a majority, the voter with the longest log begins an election, as after
+// a transfer of leadership. Raft decides it by its own rules, and its own timers keep running as a fallback: a wrong
+// suspicion costs an election, never safety. A group that is new, or whose nodes were all started again, gets its first
+// leader in the same way.
 package shard

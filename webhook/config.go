@@ -1,5 +1,3 @@
-// Package webhook tells a receiver over HTTP about deviations, rules and timeouts. One node of a cluster sends: the
-// leader of the catalog. It keeps there what it has told, so that the next leader continues.
 package webhook
 
 import (

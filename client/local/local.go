@@ -1,13 +1,3 @@
-// Package local runs Spex inside the caller's process: Open returns a client.Manager that
-// needs no cluster. It uses the state machines and the judge of the cluster, so that
-// answers, errors and verdicts are the same. It has no network, no replicas and one shard.
-//
-// Without a directory the manager keeps everything in memory, which suits tests. With one,
-// every change is on disk (fsync) before the manager acknowledges it. The next Open
-// continues from there, whether the last process closed the manager or was killed. Only
-// one process at a time can use a directory.
-//
-// The manager is also a client.Migrator.
 package local
 
 import (

@@ -42,4 +42,22 @@
 // odd number of them if there are more than two. Every other node has a replica without a vote,
 // because every node needs the catalog to route requests. The catalog has no entry in the placement
 // table, so there is no Place or Unplace for it.
+//
+// # Why it is built this way
+//
+// The ring places a new cluster. Afterwards this package computes where replicas should be from where they are: evenly,
+// and with the fewest new replicas. The ring only decides between equals. A ring alone would also move replicas that
+// have nothing to do with the node that joined, and each move copies a shard. So placement depends on the past: two
+// clusters of the same nodes may hold their shards in different places.
+//
+// The planner keeps no plan: the catalog's leader asks again after each change. Plans converge even if only some
+// changes succeed: the next plan counts a replica that was added as present. Leaders are balanced over the whole
+// cluster, since a node's work depends on how many shards it leads in all. No replica moves for the sake of a leader.
+//
+// Zones are a cost in the same search, above that of an uneven load. A new cluster begins with the ring's placement
+// after that search, so it has nothing to move. A node tells its zone by gossip for this first placement, and through
+// the catalog afterwards.
+//
+// Only a committed configuration counts: no replica is taken off the placement table, or deleted, before its removal is
+// committed. The node that deletes asks the catalog and the shard's leader once more.
 package plan

@@ -1,4 +1,3 @@
-// Package spool keeps the calls that wait for an answer in a directory, across restarts and crashes of the program.
 package spool
 
 import (

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -87,48 +86,7 @@ func receiver(d *ast.FuncDecl) string {
 
 var codeSpan = regexp.MustCompile("`([^`]+)`")
 
-// TestArchitectureFindsThings looks for each function of the tables "question, file,
-// function" in the file that stands next to it.
-func TestArchitectureFindsThings(t *testing.T) {
-	declared := declarations(t)
-	count := 0
-	for _, row := range rows(section(t, read(t, architecture), "Where is what")) {
-		if row[0] == "question" {
-			continue
-		}
-		target := link.FindStringSubmatch(row[1])
-		if target == nil {
-			t.Errorf("%s: %q has no link to a file", architecture, row[0])
-			continue
-		}
-		file := strings.TrimPrefix(target[1], "../")
-		functions := codeSpan.FindAllStringSubmatch(row[2], -1)
-		if len(functions) == 0 {
-			t.Errorf("%s: %q names no function", architecture, row[0])
-		}
-		for _, f := range functions {
-			if count++; !declared[file][f[1]] {
-				t.Errorf("%s: %q: there is no %s in %s; files that have one: %q", architecture, row[0], f[1], file, filesWith(declared, f[1]))
-			}
-		}
-	}
-	if count == 0 {
-		t.Error("the tables name no function")
-	}
-}
-
-// filesWith returns where a function may have gone.
-func filesWith(declared map[string]map[string]bool, name string) (files []string) {
-	for file, names := range declared {
-		if names[name] {
-			files = append(files, file)
-		}
-	}
-	slices.Sort(files)
-	return files
-}
-
-// TestArchitectureNamesWhatExists looks for what the rest of the page names as
+// TestArchitectureNamesWhatExists looks for what the page names as
 // package.Name, with the path of the package: `shard/store.Store.Group`.
 func TestArchitectureNamesWhatExists(t *testing.T) {
 	inPackage := map[string]map[string]bool{}
@@ -142,7 +100,6 @@ func TestArchitectureNamesWhatExists(t *testing.T) {
 		}
 	}
 	page := read(t, architecture)
-	page = strings.Replace(page, section(t, page, "Where is what"), "", 1)
 	named := regexp.MustCompile("`([a-z][a-z0-9/]*)\\.([A-Za-z]\\w*(?:\\.[A-Za-z]\\w*)?)`").FindAllStringSubmatch(page, -1)
 	for _, m := range named {
 		if !inPackage[m[1]][m[2]] {

@@ -52,10 +52,7 @@ func TestImportablePackagesAreListed(t *testing.T) {
 
 func TestArchitectureSaysWhatToImport(t *testing.T) {
 	var documented []string
-	for _, row := range rows(section(t, read(t, architecture), "Packages")) {
-		if len(row) < 3 || row[2] == "" {
-			continue
-		}
+	for _, row := range rows(section(t, read(t, architecture), "Packages for programs")) {
 		for _, m := range codeSpan.FindAllStringSubmatch(row[0], -1) {
 			documented = append(documented, m[1])
 		}

@@ -11,12 +11,12 @@ import (
 // belongs to the longest folder that its path begins with, so a new package in one of these folders needs no entry.
 var layers = [][]string{
 	{"test"},
-	{"internal/testkit", "examples", "cmd"},
+	{"cmd", "internal/testkit", "examples"},
 	{"internal/ingest", "backup", "drill", "spextest", "transport"},
 	{"server", "client/local", "internal/logs"},
-	{"client", "cluster", "transport/rpc", "transport/httpapi", "webhook", "console"},
+	{"client", "transport/rpc", "transport/httpapi", "console", "webhook", "cluster"},
 	{"internal/node/models"},
-	{"api", "shard", "auth/guard"},
+	{"api", "auth/guard", "shard"},
 	{"internal/node"},
 	{"query"},
 	{"fsm"},
@@ -126,5 +126,19 @@ func TestTheLayersSeeWrongImports(t *testing.T) {
 		if why := objection(tt.from, tt.to); (why == "") != tt.allowed {
 			t.Errorf("%s imports %s: objection %q, want allowed = %v", tt.from, tt.to, why, tt.allowed)
 		}
+	}
+}
+
+func TestThePictureShowsTheLayers(t *testing.T) {
+	var drawn [][]string
+	for line := range strings.Lines(strings.TrimSpace(strings.Split(section(t, read(t, architecture), "Layers"), "```")[1])) {
+		if line[0] == '-' {
+			drawn = append(drawn, nil)
+		}
+		folders, _, _ := strings.Cut(line[2:], "  ")
+		drawn[len(drawn)-1] = append(drawn[len(drawn)-1], strings.Fields(folders)...)
+	}
+	if !slices.EqualFunc(drawn, layers, slices.Equal) {
+		t.Errorf("%s has the layers\n%q, but this test has\n%q", architecture, drawn, layers)
 	}
 }

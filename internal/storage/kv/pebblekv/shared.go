@@ -1,10 +1,3 @@
-// Package pebblekv keeps a kv.Store on disk, in a Pebble database of its own.
-//
-// The database has no write-ahead log and its memtable stays empty: the cache of the state machine has that job. A batch
-// is written as sorted tables, which Pebble takes in at once.
-//
-// The directory of a store holds generations, each a database, and the file CURRENT, which names the one that counts.
-// Replace fills a new generation and then rewrites that file.
 package pebblekv
 
 import (
