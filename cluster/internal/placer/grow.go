@@ -65,7 +65,7 @@ func (p *Placer) growth(state plan.State, before calm) (shards uint32, wait stri
 	if after = before; after.nodes != strings.Join(ids, " ") {
 		after = calm{strings.Join(ids, " "), time.Now()}
 	}
-	if patience := min(growPatience, state.Settings.DeadAfter); time.Now().Sub(after.since) < patience {
+	if patience := min(growPatience, state.Settings.DeadAfter); time.Since(after.since) < patience {
 		return 0, fmt.Sprintf("%sbefore the same nodes have been well for %v", wait, patience), after
 	}
 	return advice.GetShards(), "", after

@@ -120,7 +120,7 @@ type EraseInstancesResponse struct {
 	Unevaluated      uint64 `protobuf:"varint,6,opt,name=unevaluated,proto3" json:"unevaluated,omitempty"`
 	UnevaluatedError string `protobuf:"bytes,7,opt,name=unevaluated_error,json=unevaluatedError,proto3" json:"unevaluated_error,omitempty"`
 	// The erasure also removes the values that deleted and pruned instances have left. Set on the last page of an erasure by where,
-	// except by a server of an earlier release, which leaves these values.
+	// except by a server of an earlier release and below feature level 9: these values then stay.
 	ErasesEnded   bool `protobuf:"varint,8,opt,name=erases_ended,json=erasesEnded,proto3" json:"erases_ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -7940,8 +7940,7 @@ type ShardStatus struct {
 	Instances  uint64           `protobuf:"varint,7,opt,name=instances,proto3" json:"instances,omitempty"`
 	Awaiting   uint64           `protobuf:"varint,8,opt,name=awaiting,proto3" json:"awaiting,omitempty"`
 	// How many more voters may fail before the group can no longer write. Negative if it
-	// cannot write now; absent if no node knows its configuration.
-	// A voter that is behind does not count.
+	// cannot write now; absent if no node knows its configuration. A voter that is behind counts as failed.
 	FailureTolerance *int32 `protobuf:"varint,120,opt,name=failure_tolerance,json=failureTolerance,proto3,oneof" json:"failure_tolerance,omitempty"`
 	// Why the group has no leader, for people. Empty if it has one.
 	NoLeader      string `protobuf:"bytes,810,opt,name=no_leader,json=noLeader,proto3" json:"no_leader,omitempty"`
