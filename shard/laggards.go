@@ -2,12 +2,16 @@ package shard
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spexio/spex/fsm"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // lagHeartbeats is for how many heartbeat timeouts a follower may lack a committed entry, or be silent, before it counts as behind.
@@ -42,7 +46,7 @@ type progress struct {
 	since time.Time
 	// refused is set if the last entries did not reach the follower's log.
 	refused bool
-	// copying is set from the moment at which the follower needs a copy until it has caught up. obstacle keeps the copy from it.
+	// copying is set from the moment at which the follower needs a copy until it has caught up. obstacle keeps the copy, or entries, from it.
 	copying  bool
 	obstacle string
 }
@@ -145,6 +149,9 @@ func (t laggardTransport) AppendEntries(id raft.ServerID, addr raft.ServerAddres
 			p.confirmed(req)
 		} else if !heartbeat {
 			p.refused = true
+		}
+		if full := (*fsm.Error)(nil); errors.As(err, &full) && full.Reason == typesv1.Reason_REASON_DISK_SPACE {
+			p.obstacle = full.Message
 		}
 	})
 	return err

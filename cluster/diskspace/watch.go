@@ -165,14 +165,14 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 }
 
-// awaitRound waits for a tick, and returns false if ctx ends first. Where writers could take the node past both limits until then, it
-// measures in between, and returns as soon as the disk is short.
+// awaitRound waits for a tick, and returns false if ctx ends first. Where writers could take the node past a limit until then, it
+// measures in between, and returns as soon as the level changes. A disk that is short still gets writes, while most other voters have room.
 func (w *Watch) awaitRound(ctx context.Context, tick <-chan time.Time) bool {
 	for {
 		var soon <-chan time.Time
 		w.mu.Lock()
 		level := w.level
-		if level == typesv1.SpaceLevel_SPACE_LEVEL_OK && w.cfg.Limits.Spare(w.usage.FreeBytes, w.usage.TotalBytes) < tightBytes && w.cfg.Measure == nil {
+		if level != typesv1.SpaceLevel_SPACE_LEVEL_STOP && w.cfg.Limits.Spare(w.usage.FreeBytes, w.usage.TotalBytes) < tightBytes && w.cfg.Measure == nil {
 			soon = time.After(tightPeriod)
 		}
 		w.mu.Unlock()

@@ -22,6 +22,9 @@ const (
 	memTableCount     = 4
 	// A memtable is at most one part in memTableShare of the disk.
 	memTableShare = 200
+	// maxUncompacted is how many flushes may wait for a compaction before writes wait too. A disk that has no room for a compaction
+	// is full long before, so its node stops its shards, instead of ending at the write deadline.
+	maxUncompacted = 100
 )
 
 // pebbleFormat is the format of the files. Pebble converts a store to it on opening, permanently. So it must
@@ -48,6 +51,7 @@ func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 		FormatMajorVersion:          pebbleFormat,
 		MemTableSize:                o.memTableBytes,
 		MemTableStopWritesThreshold: memTableCount,
+		L0StopWritesThreshold:       maxUncompacted,
 		MaxOpenFiles:                filesys.OpenFiles().LogTables(),
 		Logger:                      logger,
 		EventListener:               logger.events(),
@@ -55,7 +59,7 @@ func openPebble(dir string, o Options, l *latch) (*pebbleDB, error) {
 	if opts.FS == nil {
 		opts.WithFSDefaults() // the disk, whose slow operations Pebble reports
 	}
-	fs := &recyclingFS{FS: filesys.Tolerant(opts.FS)}
+	fs := &recyclingFS{FS: sparingFS{FS: filesys.Tolerant(opts.FS), dir: dir, leave: memTableCount * o.memTableBytes}}
 	opts.FS = fs
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
@@ -186,11 +190,14 @@ func (p *pebbleLogger) Fatalf(format string, args ...any) {
 }
 
 // events returns the listener for Pebble's background work. A flush or compaction that
-// fails is a write error like any other; Pebble alone would retry it forever.
+// fails is a write error like any other; Pebble alone would retry it forever. Only a compaction that has left
+// the rest of the disk to new entries may wait for room.
 func (p *pebbleLogger) events() *pebble.EventListener {
 	return &pebble.EventListener{
 		BackgroundError: func(err error) {
-			p.latch.fail(fmt.Errorf("log store %s, in the background: %w", p.dir, err))
+			if !errors.Is(err, errNoRoomToCompact) {
+				p.latch.fail(fmt.Errorf("log store %s, in the background: %w", p.dir, err))
+			}
 		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			// The read that found the damage returns an error, and its caller decides.

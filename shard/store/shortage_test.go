@@ -80,3 +80,33 @@ func TestAShortageIsNoReasonToRefuseAReplica(t *testing.T) {
 	_, err := Open(dir, o)
 	check(err, syscall.ENOMEM)
 }
+
+func TestACompactionWaitsForRoom(t *testing.T) {
+	var free atomic.Uint64
+	free.Store(1 << 30)
+	o := opts(t)
+	o.FS = tightFS{FS: vfs.Default, free: &free}
+	s := mustOpen(t, t.TempDir(), o)
+	g := mustGroup(t, s, 1)
+	setTerm(t, g, 1)
+	store := func(first, last uint64) {
+		for _, l := range entries(first, last, 1) {
+			l.Data = make([]byte, 400<<10)
+			rand.Read(l.Data)
+			must(t, g.Logs().StoreLog(l))
+		}
+		must(t, s.db.Flush())
+	}
+	compact := func() error { return s.db.Compact(t.Context(), []byte{keyEntry}, []byte{keyEntry + 1}, false) }
+	store(1, 8)
+	must(t, compact())
+	free.Store(1 << 20)
+	must(t, g.Logs().DeleteRange(8, 8)) // so that the tables overlap, and cannot simply be moved
+	store(8, 12)
+	if err := compact(); !errors.Is(err, errNoRoomToCompact) {
+		t.Fatalf("a compaction on a full disk: %v", err)
+	}
+	store(13, 13)
+	free.Store(1 << 30)
+	must(t, compact())
+}

@@ -37,6 +37,9 @@ type NetConfig struct {
 	// CopyRate limits how many bytes a second this node sends as snapshots, for all groups
 	// together. It is at least MinCopyRate, or 0 for no limit.
 	CopyRate int64
+	// Spare, if set, returns how many more bytes may be written to the disk. The node refuses large messages with entries of shards
+	// that need more.
+	Spare func() uint64
 	// Credentials protect the connections that this node opens; nil means none.
 	Credentials credentials.TransportCredentials
 	// Dial opens a connection to a peer address; nil means TCP.
@@ -54,6 +57,7 @@ type PeerNet struct {
 	timing Timing
 	log    *slog.Logger
 	copies *copies
+	room   logRoom
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 

@@ -26,6 +26,11 @@ type raftServer struct {
 }
 
 func (s *raftServer) AppendEntries(ctx context.Context, req *peerv1.AppendEntriesRequest) (*peerv1.AppendEntriesResponse, error) {
+	release, err := s.net.room.take(req, s.net.cfg.Spare)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	return raftServe(ctx, s, req.GetTarget(), raftAppendFromProto(req), raftAppendRespToProto)
 }
 

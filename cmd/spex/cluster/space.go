@@ -39,5 +39,5 @@ func spaceProblem(n nodeJSON) string {
 	if n.Space.Level == "stop" {
 		return fmt.Sprintf("node %s has stopped its shards, as its disk is nearly full: %s", nodeLabel(n.ID, n.Name), room)
 	}
-	return fmt.Sprintf("node %s is short of disk space and leads nothing: %s", nodeLabel(n.ID, n.Name), room)
+	return fmt.Sprintf("node %s is short of disk space, and leads only what no voter with room can take: %s", nodeLabel(n.ID, n.Name), room)
 }
