@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/fsm"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard/store"
@@ -29,13 +30,12 @@ func (n *Node) Version() *spexv1.GetVersionResponse {
 // Status asks every node about its groups and merges the answers. It needs no quorum: it
 // shows nodes that do not answer as unreachable.
 func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv1.GetStatusResponse, error) {
+	nodes, answers, lacks := n.catalog.survey(ctx, req.GetStateHash())
 	cluster := n.catalog.machine.Cluster()
 	resp := &spexv1.GetStatusResponse{
 		ClusterId: cluster.ID, ClusterName: cluster.Name, NodeId: n.cfg.Self.GetId(), FeatureLevel: cluster.FeatureLevel, ReplicasAsked: cluster.Replicas,
 		PlacementPaused: n.catalog.machine.Placing().Paused, AwaitingRestore: n.AwaitsRestore(),
 	}
-	nodes := n.catalog.machine.Nodes()
-	answers := n.asker.All(ctx, nodes, req.GetStateHash())
 	gossip := map[string]string{}
 	for _, m := range n.cfg.Members() {
 		gossip[m.ID] = m.Status.String()
@@ -68,6 +68,9 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 	}
 	resp.Catalog = shardStatus(reports.About(store.CatalogGroup, n.catalog.machine))
 	resp.Catalog.Formed = cluster.ID != ""
+	if self := byNode[resp.NodeId]; self != nil && lacks > 0 {
+		self.Alarms = append(self.Alarms, fmt.Sprintf("it gave this response, but its catalog lags by %d, so it may be wrong about nodes and shards: ask again, or another node", lacks))
+	}
 	for _, v := range n.catalog.group.Status().Voters {
 		if st := byNode[v]; st != nil {
 			st.CatalogVoter = true
@@ -88,6 +91,28 @@ func (n *Node) Status(ctx context.Context, req *spexv1.GetStatusRequest) (*spexv
 	}
 	n.assess(resp)
 	return resp, nil
+}
+
+// survey asks the nodes that the catalog lists about their groups. If the responses show that this node's catalog is old, it gives
+// the catalog a moment to catch up. lacks is how many entries it still lacks then.
+func (c *catalog) survey(ctx context.Context, hash bool) (nodes []*statev1.Node, answers []*peerv1.StatusResponse, lacks uint64) {
+	nodes = c.machine.Nodes()
+	answers = c.node.asker.All(ctx, nodes, hash)
+	var newest uint64
+	for key, st := range survey.Of(nodes, answers).Said {
+		if key.Group == store.CatalogGroup {
+			newest = max(newest, st.GetAppliedIndex())
+		}
+	}
+	wait, cancel := context.WithTimeout(ctx, survey.Patience)
+	defer cancel()
+	if c.group.WaitApplied(wait, newest) != nil {
+		return nodes, answers, newest - min(newest, c.group.Status().Applied)
+	}
+	if now := c.machine.Nodes(); !slices.EqualFunc(now, nodes, func(a, b *statev1.Node) bool { return a.GetId() == b.GetId() }) {
+		return now, c.node.asker.All(ctx, now, hash), 0
+	}
+	return nodes, answers, 0
 }
 
 // shardStatus merges the reports of the replicas of a group.

@@ -2,6 +2,7 @@ package inproc
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,13 +20,7 @@ func TestACatalogThatIsBehind(t *testing.T) { inBubble(t, testACatalogThatIsBehi
 
 func testACatalogThatIsBehind(t *testing.T) {
 	var gates [3]gate
-	c := Start(t, Options{Shards: 1, Configure: func(node int, cfg *server.Config) {
-		cfg.Hooks.Group = func(g *shard.Config) {
-			if _, ok := g.Machine.(*fsm.Catalog); ok {
-				g.Machine = gatedMachine{g.Machine, &gates[node], 0}
-			}
-		}
-	}})
+	c := Start(t, Options{Shards: 1, Configure: gateCatalogs(&gates)})
 	cl := c.Client()
 	one := uint64(1)
 	if _, err := cl.ChangeSettings(testContext(t), client.SettingsChange{SpecVersions: &one}); err != nil {
@@ -65,6 +60,44 @@ func testACatalogThatIsBehind(t *testing.T) {
 	} {
 		if version, err := begin(); err != nil || version != 2 {
 			t.Errorf("request %d: version %d, %v", i, version, err)
+		}
+	}
+}
+
+func TestTheStatusOfANodeWithAnOldCatalogSaysSo(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var gates [3]gate
+		c := Start(t, Options{Shards: 1, Configure: gateCatalogs(&gates)})
+		behind := (c.Leader(0, 0) + 1) % 3
+		alarms := func() (all []string) {
+			for _, n := range c.Status(behind).GetNodes() {
+				all = append(all, n.GetAlarms()...)
+			}
+			return all
+		}
+		open := gates[behind].close()
+		defer open()
+		versions := uint64(3)
+		if _, err := c.Client(c.Leader(0, 0)).ChangeSettings(testContext(t), client.SettingsChange{SpecVersions: &versions}); err != nil {
+			t.Fatal(err)
+		}
+		if got := alarms(); len(got) != 1 || !strings.Contains(got[0], "its catalog lags") {
+			t.Errorf("the alarms are %q", got)
+		}
+		defer time.AfterFunc(300*time.Millisecond, open).Stop()
+		if got := alarms(); len(got) != 0 {
+			t.Errorf("a catalog that catches up in a moment raises %q", got)
+		}
+	})
+}
+
+// gateCatalogs puts the catalog of each node behind its gate.
+func gateCatalogs(gates *[3]gate) func(int, *server.Config) {
+	return func(node int, cfg *server.Config) {
+		cfg.Hooks.Group = func(g *shard.Config) {
+			if _, ok := g.Machine.(*fsm.Catalog); ok {
+				g.Machine = gatedMachine{g.Machine, &gates[node], 0}
+			}
 		}
 	}
 }

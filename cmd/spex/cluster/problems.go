@@ -107,13 +107,7 @@ func groupProblems(s StatusJSON, groups []shardJSON) []string {
 			problems = append(problems, groupLabels(ids)+" "+many)
 		}
 	}
-	if behind := catalogLag(s); behind > 0 && len(unformed) > 0 {
-		// The node has just started or was removed, so its catalog is old.
-		problems = append(problems, fmt.Sprintf("%s, which gave this answer, lacks the last %d entries of the catalog, and may be wrong about nodes and shards: ask again, or another node",
-			labelOfNode(s, s.NodeID), behind))
-	} else {
-		say(unformed, "is not formed yet", "are not formed yet")
-	}
+	say(unformed, "is not formed yet", "are not formed yet")
 	for _, why := range slices.Sorted(maps.Keys(leaderless)) {
 		because := strings.TrimSuffix(": "+why, ": ") // an earlier release gives no reason
 		say(leaderless[why], "has no leader"+because, "have no leader"+because)
@@ -126,16 +120,6 @@ func groupProblems(s StatusJSON, groups []shardJSON) []string {
 		say(ids, "has "+text, "have "+text+" each")
 	}
 	return problems
-}
-
-// catalogLag returns how many entries of the catalog are missing on the node that answered.
-func catalogLag(s StatusJSON) uint64 {
-	for _, r := range s.Catalog.Replicas {
-		if r.NodeID == s.NodeID {
-			return r.Lag
-		}
-	}
-	return 0
 }
 
 func labelOfNode(s StatusJSON, id string) string {

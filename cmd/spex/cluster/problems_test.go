@@ -56,10 +56,6 @@ func TestStatusSaysOnceWhatIsSoWithManyShards(t *testing.T) {
 		}, []string{"catalog and shards 1, 5 survive fewer failures than the 1 that 3 replicas should survive"}},
 		"while it is formed": {all(func(g *shardJSON) { g.Formed, g.Leader = false, "" }),
 			[]string{"shards 1, 2, 3, 4, 5 and 1 more are not formed yet"}},
-		"asked of a node that has just started": {func(s *StatusJSON) {
-			all(func(g *shardJSON) { g.Formed = false })(s)
-			s.Catalog.Replicas[0].Lag = 138
-		}, []string{"n1, which gave this answer, lacks the last 138 entries of the catalog, and may be wrong about nodes and shards: ask again, or another node"}},
 	} {
 		s := sixShards()
 		c.change(&s)
