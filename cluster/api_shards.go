@@ -25,8 +25,8 @@ func (n *Node) GetShards(ctx context.Context, _ *spexv1.GetShardsRequest) (*spex
 	return &spexv1.GetShardsResponse{Layout: layout}, nil
 }
 
-// SetShards sets how many shards the cluster should have. It does not wait for the splits. It refuses if a disk has no
-// room for them.
+// SetShards sets how many shards the cluster should have. It does not wait for the splits. It refuses if a node is not
+// fit for them.
 func (n *Node) SetShards(ctx context.Context, req *spexv1.SetShardsRequest) (*spexv1.SetShardsResponse, error) {
 	// The catalog checks again. But a node of an earlier release would halt at the command.
 	if err := n.catalog.refresh(ctx); err != nil {

@@ -21,7 +21,7 @@ func (n *Node) localStatus(ctx context.Context, hash bool, groups ...uint32) *pe
 	asked := func(id uint32) bool { return len(groups) == 0 || slices.Contains(groups, id) }
 	resp := &peerv1.StatusResponse{Version: n.cfg.Version, Space: n.space.Message(), TimeUnixNano: n.cfg.Now().UnixNano(), NotReady: n.NotReady(), Stopping: n.retiring.Load(), Disk: n.space.Describe(), HttpAddress: n.cfg.HTTPAddress}
 	resp.RoomBytes, resp.CapacityBytes = n.space.Room()
-	resp.Memory = n.ram.Message()
+	resp.Memory, resp.OpenFiles = n.ram.Message(), uint64(filesys.OpenFiles())
 	if n.cfg.Notifier != nil {
 		resp.Notifications = n.cfg.Notifier.Status()
 	}

@@ -125,16 +125,14 @@ func TestFewOpenFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.spex("cluster", "status", "--check")
-	s.spex("cluster", "shards", "33", "--wait", "--within", "60s")
-	waitUntil(t, "the status to say that the shards have outgrown the limit", time.Minute, func() bool {
-		r := s.startSpex("cluster", "status", "--check").wait()
-		return r.code != 0 && strings.Contains(r.stdout+r.stderr, "33 shards need at least 326")
-	})
+	if r := s.startSpex("cluster", "shards", "33").wait(); r.code == 0 || !strings.Contains(r.stderr, "33 shards need at least 326") {
+		t.Errorf("a split after which the node could not start: exit status %d\n%s%s", r.code, r.stdout, r.stderr)
+	}
 	if log := s.logText(nd); strings.Contains(log, "too many open files") || strings.Contains(log, "damaged") {
 		t.Fatalf("the node has run out of files:\n%s", log)
 	}
 	s.terminate(nd, 30*time.Second)
-	refused(320, "may open 320 files, but its 33 shards need at least 326")
+	refused(319, "may open 319 files, but its 32 shards need at least 320")
 }
 
 // TestNoHardLinks lets strace answer link(2) as a file system without hard links does.

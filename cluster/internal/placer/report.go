@@ -19,7 +19,7 @@ func (p *Placer) State(ctx context.Context) plan.State {
 // SplitWait returns what the next split waited for in the last round, or "".
 func (p *Placer) SplitWait() string { return p.lastRound().splitWait.Why }
 
-// Foresee returns what the first split of a layout would wait for, or "". unfit is not nil if a node lacks the disk space for one
+// Foresee returns what the first split of a layout would wait for, or "". unfit is not nil if a node is not fit for one
 // of the splits.
 func (p *Placer) Foresee(ctx context.Context, layout fsm.Layout) (wait string, unfit error) {
 	state, _, seen := p.gatherState(ctx)

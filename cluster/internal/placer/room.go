@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cluster/plan"
+	"github.com/spexio/spex/internal/sys/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	"github.com/spexio/spex/shard"
 	"github.com/spexio/spex/shard/store"
@@ -50,6 +51,9 @@ func (v *clusterView) measureRoom(nodes []plan.Node, groups []plan.Group, answer
 	}
 	for i, answer := range answers {
 		n := &nodes[i]
+		if limit := answer.GetOpenFiles(); limit > 0 {
+			v.after.files[n.ID] = filesys.Limit(limit)
+		}
 		if answer.GetCapacityBytes() == 0 {
 			continue // the node does not watch its disk, or did not answer
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/internal/text/wording"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/shard/store"
 )
 
 // splitLag is by how many entries a replica may be behind when a split of its shard begins.
@@ -67,10 +68,17 @@ func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why strin
 			continue
 		}
 		need := splitBytes(seen.facts.Of(n.ID, g.ID).GetStateBytes())
-		for _, other := range state.Groups { // they may still write as much as they hold, before they have swept
-			if s := seen.facts.Of(n.ID, other.ID); s.GetUnsweptBytes() > 0 {
+		held := 0
+		for _, other := range state.Groups {
+			if s := seen.facts.Of(n.ID, other.ID); s.GetUnsweptBytes() > 0 { // it may still write as much as it holds, before it has swept
 				need += s.GetStateBytes()
 			}
+			if other.ID != store.CatalogGroup && slices.Contains(other.Placed, n.ID) {
+				held++
+			}
+		}
+		if err := seen.checkFiles(n.ID, held+1); err != nil {
+			return n.ID, "could not start again after it: " + err.Error()
 		}
 		if room, watched := seen.room[n.ID]; n.Short {
 			return n.ID, "has too little room on its disk"
@@ -85,9 +93,30 @@ func splitObstacle(state plan.State, g plan.Group, seen memory) (node, why strin
 // files, which stay until both have rewritten their own part. Before that, each may rewrite the newest files whole.
 func splitBytes(state uint64) uint64 { return state + min(state, newestFilesBytes) + replicaBytes }
 
-// checkSplitsFit refuses a number of shards if a node lacks the disk space for a split on the way there.
+// checkFiles returns an error if a node may not open enough files for so many replicas.
+func (m memory) checkFiles(node string, replicas int) error {
+	if limit, known := m.files[node]; known {
+		return limit.Check(replicas)
+	}
+	return nil
+}
+
+// checkSplitsFit refuses a number of shards if a node lacks the disk space for a split on the way there, or the open files for an even
+// share of the replicas. It also refuses while a node is outdated, which would not wait with a split once it leads the catalog.
 func checkSplitsFit(layout fsm.Layout, state plan.State, seen memory) error {
 	splits, _ := fsm.PlanSplits(layout.Slots, layout.Wanted)
+	if len(splits) == 0 {
+		return nil
+	}
+	for _, n := range state.Nodes {
+		if seen.outdated[n.ID] {
+			return fsm.Errorf(typesv1.Reason_REASON_FEATURE_LEVEL, "%s runs an earlier release, with which a split can lose a shard: upgrade it first. Nothing is changed", labelIn(state, n.ID))
+		}
+		share := int(layout.Wanted) * min(state.Settings.Replicas, len(state.Nodes)) / len(state.Nodes)
+		if err := seen.checkFiles(n.ID, share); err != nil {
+			return fsm.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "with %d shards, %s could not start again: %v. Nothing is changed", layout.Wanted, labelIn(state, n.ID), err)
+		}
+	}
 	for _, s := range splits {
 		for _, node := range groupOf(state, s.GetParent()).Placed { // none for a shard that an earlier split makes, which is smaller
 			replica := seen.facts.Of(node, s.GetParent())

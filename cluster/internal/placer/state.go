@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/cluster/internal/survey"
 	"github.com/spexio/spex/cluster/plan"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/filesys"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -44,6 +45,8 @@ type memory struct {
 	// facts is what the replicas have said, and room how many bytes each node that watches its disk may still use.
 	facts survey.Replicas
 	room  map[string]uint64
+	// files has the limits of open files, as far as nodes have told them.
+	files map[string]filesys.Limit
 	// outdated has the nodes whose release can lose the child of a split.
 	outdated map[string]bool
 }
@@ -51,7 +54,7 @@ type memory struct {
 func newMemory() memory {
 	return memory{
 		heard: map[string]time.Time{}, caught: map[survey.Key]time.Time{}, marks: map[uint32]groupMarks{}, short: map[string]bool{},
-		full: map[string]time.Time{}, room: map[string]uint64{}, outdated: map[string]bool{},
+		full: map[string]time.Time{}, room: map[string]uint64{}, files: map[string]filesys.Limit{}, outdated: map[string]bool{},
 	}
 }
 

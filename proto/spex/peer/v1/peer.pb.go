@@ -9,14 +9,16 @@
 package peerv1
 
 import (
-	v12 "github.com/spexio/spex/proto/spex/state/v1"
-	v11 "github.com/spexio/spex/proto/spex/types/v1"
-	v1 "github.com/spexio/spex/proto/spex/v1"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+
+	v12 "github.com/spexio/spex/proto/spex/state/v1"
+	v11 "github.com/spexio/spex/proto/spex/types/v1"
+	v1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 const (
@@ -1921,6 +1923,8 @@ type StatusResponse struct {
 	CopyRoomBytes *uint64 `protobuf:"varint,810,opt,name=copy_room_bytes,json=copyRoomBytes,proto3,oneof" json:"copy_room_bytes,omitempty"`
 	// On the leader of the catalog: what the next split waits for, if anything.
 	SplitWait string `protobuf:"bytes,811,opt,name=split_wait,json=splitWait,proto3" json:"split_wait,omitempty"`
+	// How many files the process may have open; 0 from an earlier release.
+	OpenFiles uint64 `protobuf:"varint,812,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
 	Version   string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The node's clock when it answered, unix nanoseconds.
 	TimeUnixNano int64 `protobuf:"varint,110,opt,name=time_unix_nano,json=timeUnixNano,proto3" json:"time_unix_nano,omitempty"`
@@ -2000,6 +2004,13 @@ func (x *StatusResponse) GetSplitWait() string {
 		return x.SplitWait
 	}
 	return ""
+}
+
+func (x *StatusResponse) GetOpenFiles() uint64 {
+	if x != nil {
+		return x.OpenFiles
+	}
+	return 0
 }
 
 func (x *StatusResponse) GetVersion() string {
@@ -3179,12 +3190,14 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"purge_only\x18\x90\x03 \x01(\bR\tpurgeOnly\x12\x1e\n" +
 	"\n" +
-	"copy_bytes\x18\xaa\x06 \x01(\x04R\tcopyBytes\"\xef\x05\n" +
+	"copy_bytes\x18\xaa\x06 \x01(\x04R\tcopyBytes\"\x8f\x06\n" +
 	"\x0eStatusResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.spex.peer.v1.GroupStatusR\x06groups\x12,\n" +
 	"\x0fcopy_room_bytes\x18\xaa\x06 \x01(\x04H\x00R\rcopyRoomBytes\x88\x01\x01\x12\x1e\n" +
 	"\n" +
-	"split_wait\x18\xab\x06 \x01(\tR\tsplitWait\x12\x18\n" +
+	"split_wait\x18\xab\x06 \x01(\tR\tsplitWait\x12\x1e\n" +
+	"\n" +
+	"open_files\x18\xac\x06 \x01(\x04R\topenFiles\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12$\n" +
 	"\x0etime_unix_nano\x18n \x01(\x03R\ftimeUnixNano\x121\n" +
 	"\x12clock_offset_nanos\x18o \x01(\x03H\x01R\x10clockOffsetNanos\x88\x01\x01\x12\x16\n" +
