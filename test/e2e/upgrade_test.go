@@ -106,6 +106,9 @@ func upgradeFrom(t *testing.T, old string) {
 	if r := s.startSpex("cluster", "upgrade", "--finish", "--addr", s.nodes[1].client).wait(); r.code == 0 || !strings.Contains(r.stderr, s.nodes[0].name) {
 		t.Errorf("an upgrade ends although a node runs the old release: %s%s", r.stdout, r.stderr)
 	}
+	if r := s.startSpex("cluster", "upgrade", "--finish", "--addr", s.nodes[0].client).wait(); r.code == 0 {
+		t.Errorf("asked of the node with the old release, an upgrade seems to end: %s%s", r.stdout, r.stderr)
+	}
 	restart(s.nodes[0], "")
 	c := s.dial()
 	if _, err := c.ApplyYAML(t.Context(), "wallet.yaml", []byte(walletSpec)); errors.Is(err, client.ErrFeatureLevel) != (permits.level < fsm.LevelRules) {

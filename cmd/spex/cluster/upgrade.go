@@ -71,6 +71,10 @@ the nodes one after another, and start the earlier release on the same data.`,
 				}
 				out.FeatureLevel, out.KnownLevel = status.GetFeatureLevel(), version.GetFeatureLevel()
 				out.Finished = out.FeatureLevel >= out.highestLevel()
+				if finish && !out.Finished { // a node of the earlier release has responded, and knows no higher level
+					return fmt.Errorf("the upgrade is not finished: the cluster has feature level %d, and only some nodes know level %d: upgrade the others first ('spex cluster upgrade' shows which)",
+						out.FeatureLevel, out.highestLevel())
+				}
 				return a.Emit(out, func(w io.Writer, p cli.Painter) { drawUpgrade(w, p, out) })
 			})
 		},
