@@ -65,13 +65,14 @@ func (st heldStep) hasValues() bool {
 	return st.cmd.GetData() != "" || len(st.cmd.GetObservation().GetMeta()) > 0
 }
 
-// orphaned reports whether a held step was sent to an instance that has ended. One that waits for its instance to begin was not.
+// orphaned reports whether a held step was sent to an instance that has ended. One that waits for its instance to begin was not,
+// unless an instance has had the identifier: the step may have come late for that one.
 func (s *Shard) orphaned(rec *record, st heldStep) bool {
 	incarnation := st.cmd.GetIncarnation()
 	switch {
 	case rec.instance() != nil:
 		return incarnation != 0 && incarnation != rec.incarnation || s.findCauses(rec, st.cmd.GetAfter()).gone != ""
-	case incarnation != 0, rec != nil && rec.incarnation != 0 && st.at <= rec.deletedAt:
+	case incarnation != 0, rec != nil && rec.incarnation != 0:
 		return true
 	}
 	return s.tooOld(expiry{at: st.at}) || st.at <= s.retention.forgotten // the tombstone that would tell may be gone

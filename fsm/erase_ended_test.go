@@ -59,6 +59,11 @@ func TestErasureReachesTheValuesOfEndedInstances(t *testing.T) {
 	ends := map[string]func(*tills){
 		"deleted": remove,
 		"pruned":  func(w *tills) { w.step("gone", "lock"); w.wait(2 * time.Hour) },
+		"a step has come late": func(w *tills) {
+			remove(w)
+			w.now = w.now.Add(time.Minute)
+			w.do(w.held("gone", "take 1 secret"))
+		},
 		"its tombstone is forgotten": func(w *tills) {
 			remove(w)
 			w.now = w.now.Add(25 * time.Hour)

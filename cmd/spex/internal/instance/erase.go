@@ -100,7 +100,7 @@ func (o eraseOptions) run(ctx context.Context, a *cli.App, c *client.Client) err
 		var unevaluated *client.UnevaluatedError
 		switch {
 		case errors.As(err, &partial):
-			return fmt.Errorf("%s matched, but %s could not be searched: see 'spex cluster status', and run the command again",
+			return fmt.Errorf("%s matched, but %s could not be searched, so the erasure is not complete: see 'spex cluster status', and run the command again",
 				cli.Plural(begun.Matched, "instance"), cli.Plural(len(partial.Failures), "shard"))
 		case errors.As(err, &unevaluated):
 			out.Unevaluated = unevaluated.Count
