@@ -56,7 +56,8 @@ rules keep their totals and deadlines. Others are rebuilt from the history, and 
 unchecked if it is not whole.
 
 The exit status is 1 if a running instance had to stay, or a finished one did not get the
-new retention.`,
+new retention. Instances of a deleted specification of the same name never move, and do
+not count for that: remove them with 'spex instance delete'.`,
 		Example: `  spex spec apply --dry-run order.yaml
   spex spec apply order.yaml
   spex spec migrate order
