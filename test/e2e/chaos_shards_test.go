@@ -190,13 +190,22 @@ func (s *splitting) throughAllStages(tend func(*node)) {
 	}
 }
 
-// rearm starts the nodes again with the stages that are left. They may still reach the others, for example while they catch up.
+// rearm starts the nodes again with the stages that are left. They may reach these before they are ready, while they catch up.
 func (s *splitting) rearm() {
 	for _, nd := range s.a.nodes {
 		nd.Kill()
 		s.arm(nd)
 	}
-	s.a.revive()
+	for _, nd := range s.a.nodes {
+		s.a.address(nd)
+		s.a.start(nd)
+	}
+	waitUntil(s.a.t, "the nodes to be ready", 90*time.Second, func() bool {
+		for _, nd := range s.a.nodes {
+			s.reviveDead(nd)
+		}
+		return !slices.ContainsFunc(s.a.nodes, func(nd *node) bool { return len(nd.ready) == 0 })
+	})
 }
 
 // reviveDead starts a node again that has died at a stage.

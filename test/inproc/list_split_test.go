@@ -2,6 +2,7 @@ package inproc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -57,15 +58,23 @@ func beginLeftAndRight(t testing.TB, cl *client.Client, n int) (all, left, right
 }
 
 // TestListsAcrossSplits: lists whose pages come from changing nodes while two shards become five have each instance once, and
-// the counts are the same at every moment. One node sleeps through the first splits.
+// the counts are the same at every moment. One node sleeps through the first split.
 func TestListsAcrossSplits(t *testing.T) {
 	long.Only(t)
 	inBubble(t, testListsAcrossSplits)
 }
 
 func testListsAcrossSplits(t *testing.T) {
-	unpublished := newStageTrap("before-finish")
-	c := Start(t, Options{Shards: 2, Configure: unpublished.configure})
+	begun, unpublished := newStageTrap("before-propose"), newStageTrap("before-finish")
+	c := Start(t, Options{Shards: 2, Configure: func(node int, cfg *server.Config) {
+		begun.configure(node, cfg)
+		first := cfg.Hooks.Split
+		unpublished.configure(node, cfg)
+		second := cfg.Hooks.Split
+		cfg.Hooks.Split = func(ctx context.Context, stage string) error {
+			return errors.Join(first(ctx, stage), second(ctx, stage))
+		}
+	}})
 	cl := c.Client(0, 1)
 	all, left, right := beginLeftAndRight(t, cl, 60)
 	stuck := slices.Clone(left)
@@ -98,22 +107,28 @@ func testListsAcrossSplits(t *testing.T) {
 		}
 	}
 	readAll(2)
+	begun.spring(t, cl, 3) // no split begins while a replica is away
 	c.Partition([]int{0, 1}, []int{2})
 	readAll(0)
 	stop := keepCounting(t, cl, len(left), len(right))
-	unpublished.spring(t, cl, 3) // the new shard serves, and no catalog has its slots
+	close(begun.opened)
+	unpublished.await(t) // the new shard serves, and no catalog has its slots
 	for turn := range 6 {
 		readAll(turn % 2)
 	}
 	close(unpublished.opened)
 	sleeper.read(t, nodes[2]) // its replicas and its catalog know no split
-	c.Split(t, 5)
+	if err := cl.AwaitShards(testContext(t), nil); err != nil {
+		t.Fatal(err)
+	}
 	readAll(0)
 	sleeper.read(t, nodes[2])
+	c.Heal()
+	c.Split(t, 5)
+	readAll(0)
 	if stop() == 0 {
 		t.Error("nothing was counted while the shards split")
 	}
-	c.Heal()
 	awaitAgreement(t, c, 2)
 	pagers = append(pagers, sleeper)
 	for turn := 2; slices.ContainsFunc(pagers, func(p *pager) bool { return !p.ended }); turn++ {
