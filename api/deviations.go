@@ -7,8 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/deviationsum"
+	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -22,10 +21,13 @@ func Deviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1
 	for _, d := range machine.Deviations(req.GetNamespace(), req.GetSpec()) {
 		if asked(req, d.Spec.Version, d.Transition) {
 			list = append(list, Deviation(d))
+			list[len(list)-1].Course = triage.Spread(d.Course, req.GetPeriods())
 		}
 	}
 	if req.GetOccurrences() > 0 {
-		addOccurrences(machine, req, list)
+		addOccurrences(machine, req, slices.DeleteFunc(slices.Clone(list), func(d *spexv1.DeviationInfo) bool {
+			return len(req.GetIds()) > 0 && !slices.Contains(req.GetIds(), triage.ID(triage.StepKey(d)))
+		}))
 	}
 	sortDeviations(list, req.GetOrder(), urgentFirst)
 	return list
@@ -53,13 +55,16 @@ func keyOf(d *spexv1.DeviationInfo) deviationKey {
 // occurrencePage is how many reports addOccurrences reads at a time.
 const occurrencePage = 1024
 
-// addOccurrences adds to the deviations of one specification what the reports of the shard say about them.
+// addOccurrences adds to deviations what the reports of the shard say about them.
 func addOccurrences(machine *fsm.Shard, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) {
 	if len(list) == 0 {
 		return
 	}
 	filter := fsm.ReportFilter{
-		Namespace: req.GetNamespace(), Specs: []string{req.GetSpec()}, Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_DEVIATION}, Backward: true,
+		Namespace: req.GetNamespace(), Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_DEVIATION}, Backward: true,
+	}
+	if req.GetSpec() != "" {
+		filter.Specs = []string{req.GetSpec()}
 	}
 	if req.GetTransition() != nil {
 		step := transitionOf(req.GetTransition())
@@ -131,7 +136,7 @@ func MergeDeviations(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListD
 			key := keyOf(d)
 			switch old := merged[key]; {
 			case old != nil:
-				mergeDeviation(old, d, int(req.GetOccurrences()))
+				triage.Add(old, d, int(req.GetOccurrences()))
 			case asked(req, key.version, key.transition):
 				merged[key] = d
 				list = append(list, d)
@@ -139,62 +144,6 @@ func MergeDeviations(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListD
 		}
 	}
 	return list
-}
-
-func mergeDeviation(into, d *spexv1.DeviationInfo, occurrences int) {
-	into.Count += d.GetCount()
-	into.Consequences = deviationsum.Consequences(into.GetConsequences(), d.GetConsequences())
-	into.LastStoredTime = later(into.GetLastStoredTime(), d.GetLastStoredTime())
-	if firstAt(d) < firstAt(into) {
-		into.FirstInstance, into.FirstTime, into.FirstEventTime = d.GetFirstInstance(), d.GetFirstTime(), d.GetFirstEventTime()
-	}
-	if lastAt(d) > lastAt(into) {
-		into.LastInstance, into.LastTime, into.LastEventTime = d.GetLastInstance(), d.GetLastTime(), d.GetLastEventTime()
-	}
-	into.RunViolation = cmp.Or(into.GetRunViolation(), d.GetRunViolation())
-	if graver(d, into) > 0 {
-		into.Conformance, into.Allowed = d.GetConformance(), d.GetAllowed()
-		into.Verdict, into.Reason, into.Explanation, into.Grade = d.GetVerdict(), d.GetReason(), d.GetExplanation(), d.GetGrade()
-	}
-	if len(into.AllowedActions) == 0 {
-		into.AllowedActions = d.GetAllowedActions()
-	}
-	into.Occurrences = append(into.Occurrences, d.GetOccurrences()...)
-	slices.SortStableFunc(into.Occurrences, func(a, b *spexv1.Occurrence) int { return b.GetTime().AsTime().Compare(a.GetTime().AsTime()) })
-	into.Occurrences = into.Occurrences[:min(len(into.Occurrences), occurrences)]
-	if d.GetActivity().GetCount() > 0 {
-		into.Activity = mergeActivity(into.GetActivity(), d.GetActivity())
-	}
-}
-
-func mergeActivity(a, b *spexv1.Activity) *spexv1.Activity {
-	if a.GetCount() == 0 {
-		return b
-	}
-	a.Count += b.GetCount()
-	if b.GetFirstTime().AsTime().Before(a.GetFirstTime().AsTime()) {
-		a.FirstTime = b.GetFirstTime()
-	}
-	if b.GetLastTime().AsTime().After(a.GetLastTime().AsTime()) {
-		a.LastTime = b.GetLastTime()
-	}
-	a.Minutes, a.Hours = mergeFrequencies(a.GetMinutes(), b.GetMinutes()), mergeFrequencies(a.GetHours(), b.GetHours())
-	return a
-}
-
-// mergeFrequencies adds up two series that run forwards.
-func mergeFrequencies(a, b []*spexv1.Frequency) []*spexv1.Frequency {
-	all := slices.Concat(a, b)
-	slices.SortStableFunc(all, func(a, b *spexv1.Frequency) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
-	out := all[:0]
-	for _, f := range all {
-		if n := len(out); n > 0 && out[n-1].GetTime().AsTime().Equal(f.GetTime().AsTime()) {
-			out[n-1].Count += f.GetCount()
-		} else {
-			out = append(out, f)
-		}
-	}
-	return out
 }
 
 // SelectDeviations returns the deviations of an answer: in the order of the request, without those that it leaves
@@ -214,21 +163,7 @@ func SelectDeviations(list []*spexv1.DeviationInfo, req *spexv1.ListDeviationsRe
 
 // urgentFirst decides which of equally frequent deviations stay in a list that is cut: the worst, then the latest.
 func urgentFirst(a, b *spexv1.DeviationInfo) int {
-	return cmp.Or(graver(b, a), cmp.Compare(UnixNanos(b.GetLastStoredTime()), UnixNanos(a.GetLastStoredTime())))
-}
-
-// graver is positive if a is worse than b. The verdicts too are ordered by severity.
-func graver(a, b *spexv1.DeviationInfo) int {
-	return cmp.Or(cmp.Compare(conformance.Severity(a.GetConformance()), conformance.Severity(b.GetConformance())), cmp.Compare(a.GetVerdict(), b.GetVerdict()))
-}
-
-// firstAt and lastAt return when the first and the last step of a deviation happened.
-func firstAt(d *spexv1.DeviationInfo) int64 {
-	return UnixNanos(cmp.Or(d.GetFirstEventTime(), d.GetFirstTime()))
-}
-
-func lastAt(d *spexv1.DeviationInfo) int64 {
-	return UnixNanos(cmp.Or(d.GetLastEventTime(), d.GetLastTime()))
+	return cmp.Or(triage.Graver(b, a), cmp.Compare(UnixNanos(b.GetLastStoredTime()), UnixNanos(a.GetLastStoredTime())))
 }
 
 func later(a, b *timestamppb.Timestamp) *timestamppb.Timestamp {
@@ -280,7 +215,7 @@ func sortDeviations(list []*spexv1.DeviationInfo, order spexv1.DeviationOrder, t
 	first := func(a, b *spexv1.DeviationInfo) int { return -cmp.Compare(a.GetCount(), b.GetCount()) }
 	if order == spexv1.DeviationOrder_DEVIATION_ORDER_NEWEST {
 		first = func(a, b *spexv1.DeviationInfo) int {
-			return cmp.Or(graver(b, a), cmp.Compare(firstAt(b), firstAt(a)))
+			return cmp.Or(triage.Graver(b, a), cmp.Compare(triage.FirstAt(b), triage.FirstAt(a)))
 		}
 	}
 	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int {

@@ -8,7 +8,9 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -102,6 +104,9 @@ func Report(shard uint32, r *statev1.ReportRecord) *spexv1.Report {
 		ModelMode: r.GetMode(), ModeRevision: r.GetModeRevision(), Rejected: r.GetRejected(), Deadline: timestampOf(r.GetDeadline()), Joint: proto.CloneOf(r.GetJoint()),
 		Origin: r.GetOrigin(), EventTime: timestampOf(r.GetEventTime()), AlsoDeviation: r.GetAlsoDeviation(), LossReason: r.GetLost().GetReason(),
 		Data: rules.Data(r.GetData()).Map(),
+	}
+	if key, about := ledger.KeyOf(r); about && key.Kind != ledger.Unchecked {
+		m.DeviationId = triage.ID(key)
 	}
 	switch r.GetKind() {
 	case typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION:

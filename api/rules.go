@@ -58,6 +58,9 @@ func Rules(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1.Rule
 	if len(known) == 0 {
 		return nil
 	}
+	if req.GetOnlyList() && req.GetPeriods() != nil { // without periods, a node of an earlier release asks
+		return sortedRules(known, req)
+	}
 	unmatched := addFindings(machine, req, known)
 	list := sortedRules(known, req)
 	if machine.Origin() != nil {

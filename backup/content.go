@@ -13,9 +13,11 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/shardparts"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/deviationsum"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -29,6 +31,9 @@ type content struct {
 	versions map[fsm.SpecKey]*version
 	tallies  map[specName]*statev1.TallyRecord
 	tokens   []*statev1.Record
+	// ledger adds up those of the shards, and decisions has the states of deviations.
+	ledger    ledger.Ledger
+	decisions []*statev1.Record
 	// loose has the records that one shard must get, whichever: what the catalog had perhaps not received.
 	loose []*statev1.Record
 	// sources has the marks of all shards. Every shard must get them, since identifiers move to other shards.
@@ -101,6 +106,7 @@ func tableHash(t *statev1.FrontierTable) [sha256.Size]byte {
 // readContent reads all files of a backup once, and checks that they have each slot exactly once.
 func readContent(ctx context.Context, s Store, name string, m *Manifest, progress Progress) (*content, error) {
 	c := &content{bytes: m.Bytes(), restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{}, sources: map[sourceName]*statev1.SourceRecord{}}
+	c.ledger = ledger.New()
 	slots, err := m.newCover(ctx, s, name)
 	if err != nil {
 		return nil, err
@@ -126,6 +132,7 @@ func readContent(ctx context.Context, s Store, name string, m *Manifest, progres
 	}
 	for _, v := range c.versions {
 		c.complete(v)
+		c.ledger.Complete(v.key.Proto(), v.spec.GetSpecification().GetRules(), v.ruleCounts)
 	}
 	return c, nil
 }
@@ -148,12 +155,15 @@ type shardReader struct {
 	*content
 	current *version
 	newest  bool // the shard has the newest state of the current version so far
+	// old is set for a shard that had no ledger yet.
+	old bool
 }
 
 func (b *shardReader) read(rec *statev1.Record) error {
 	switch kind := rec.GetKind().(type) {
 	case *statev1.Record_ShardHeader:
 		b.seen(kind.ShardHeader)
+		b.old = kind.ShardHeader.GetFeatureLevel() < feature.Ledger
 	case *statev1.Record_Spec:
 		b.current, b.newest = nil, false
 		if kind.Spec.GetSpecification() == nil {
@@ -200,6 +210,11 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		b.loose = append(b.loose, rec)
 	case *statev1.Record_Report:
 		b.bytes -= int64(proto.Size(rec))
+		if b.old {
+			b.ledger.TakeOld(kind.Report)
+		}
+	case *statev1.Record_Ledger:
+		b.ledger.Add(ledger.EntryOf(kind.Ledger))
 	}
 	return nil
 }
@@ -218,6 +233,7 @@ func (v *version) deviate(d *statev1.DeviationRecord) {
 	}
 	sum.Count += d.GetCount()
 	sum.Consequences, sum.RunViolation = deviationsum.Consequences(old.GetConsequences(), d.GetConsequences()), cmp.Or(old.GetRunViolation(), d.GetRunViolation())
+	sum.Course = ledger.CourseOf(old.GetCourse()).Plus(ledger.CourseOf(d.GetCourse())).Flat()
 	sum.LastStoredTime = max(old.GetLastStoredTime(), d.GetLastStoredTime())
 	if cmp.Or(d.GetFirstEventTime(), d.GetFirstTime()) < cmp.Or(old.GetFirstEventTime(), old.GetFirstTime()) {
 		sum.First, sum.FirstTime, sum.FirstEventTime = d.GetFirst(), d.GetFirstTime(), d.GetFirstEventTime()
@@ -265,6 +281,8 @@ func (b *catalogReader) read(rec *statev1.Record) error {
 		}
 	case *statev1.Record_Deviation, *statev1.Record_Review, *statev1.Record_ModelEvent:
 		b.current.catalog = append(b.current.catalog, rec)
+	case *statev1.Record_Decision:
+		b.decisions = append(b.decisions, rec)
 	case *statev1.Record_Token:
 		b.tokens = append(b.tokens, rec)
 	}

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/ring"
@@ -68,6 +71,9 @@ func Restore(ctx context.Context, c Cluster, s Store, name string, opts RestoreO
 	}
 	if len(found.tokens) > 0 && !opts.Tokens {
 		opts.warn("the backup has tokens, and they are left out: servers with --auth on will refuse the programs that use them. --tokens restores them")
+	}
+	if target.GetFeatureLevel() < feature.Ledger { // it was made of the reports of an old backup
+		found.ledger = ledger.New()
 	}
 	r := &restorer{cluster: c, content: found, progress: opts.Progress}
 	if err := r.begin(ctx); err != nil {
@@ -204,6 +210,11 @@ func (r *restorer) sendCatalog(ctx context.Context, tokens bool) error {
 			}
 		}
 	}
+	for some := range slices.Chunk(r.content.decisions, 100) {
+		if err := catalog.send(ctx, &statev1.RestoredRecords{Records: some}); err != nil {
+			return err
+		}
+	}
 	if tokens && len(r.content.tokens) > 0 {
 		return catalog.send(ctx, &statev1.RestoredRecords{Records: r.content.tokens})
 	}
@@ -235,6 +246,11 @@ func (r *restorer) sendShards(ctx context.Context, s Store, name string, m *Mani
 // distribute hands each record of the backup to the shard that it belongs to now.
 func (r *restorer) distribute(ctx context.Context, fail context.CancelCauseFunc, s Store, name string, m *Manifest) error {
 	for _, v := range r.content.sorted() {
+		if v.overflow != nil || len(v.ruleCounts) > 0 { // see version.forShard
+			if err := r.of(&statev1.Key{Namespace: v.key.Namespace, Id: v.key.Name}).need(ctx, v.key); err != nil {
+				return err
+			}
+		}
 		for _, d := range v.deviations {
 			if err := r.of(d.GetFirst().GetKey()).need(ctx, v.key); err != nil {
 				return err
@@ -306,6 +322,13 @@ func (r *restorer) distributeRest(ctx context.Context) error {
 		key := fsm.SpecKeyOf(rec.GetOutbox().GetSpec())
 		to := r.of(&statev1.Key{Namespace: key.Namespace, Id: key.Name})
 		if err := errors.Join(to.need(ctx, key), to.add(ctx, []*statev1.Record{rec})); err != nil {
+			return err
+		}
+	}
+	for e := range r.content.ledger.All() {
+		to := r.of(&statev1.Key{Namespace: e.Namespace, Id: e.Spec})
+		// The version explains the findings, and retires the entry.
+		if err := errors.Join(to.need(ctx, fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec, Version: e.Version}), to.add(ctx, []*statev1.Record{e.Record()})); err != nil {
 			return err
 		}
 	}

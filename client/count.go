@@ -39,14 +39,8 @@ func (c *Client) Count(ctx context.Context, filter CountFilter) (*spexv1.CountIn
 	resp, err := unary(ctx, c, call{name: "CountInstances"}, req, func(ep *endpoint) rpc[spexv1.CountInstancesRequest, spexv1.CountInstancesResponse] {
 		return spexv1.NewCountServiceClient(ep.conn).CountInstances
 	})
-	if e := (*Error)(nil); errors.As(err, &e) && e.Code == codes.Unimplemented && !errors.Is(err, ErrNotGRPC) {
-		return nil, &Error{
-			Reason: typesv1.Reason_REASON_FEATURE_LEVEL, Code: codes.Unimplemented, NotApplied: true,
-			Message: "the server cannot count instances: it runs an older release",
-		}
-	}
 	if err != nil {
-		return nil, err
+		return nil, fromOlderServer(err, "count instances")
 	}
 	return resp, partial(resp.GetFailures())
 }

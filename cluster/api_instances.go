@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -103,42 +102,6 @@ func (n *Node) GetInstance(ctx context.Context, req *spexv1.GetInstanceRequest) 
 func (n *Node) GetHistory(ctx context.Context, req *spexv1.GetHistoryRequest) (*spexv1.GetHistoryResponse, error) {
 	resp, err := n.router.OnInstance(ctx, keyOf(req), stale(req.GetConsistency()), &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_History{History: req}})
 	return resp.GetHistory(), err
-}
-
-// ListDeviations gathers the distinct deviations of all shards. If several shards have the
-// same transition as a deviation, it adds up their counts.
-func (n *Node) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
-	if n.catalog.machine.Cluster().Shards == 0 {
-		return nil, unavailable("this node does not have the catalog yet: try again, or ask another node")
-	}
-	ctx, cancel := answerContext(ctx)
-	defer cancel()
-	resp := &spexv1.ListDeviationsResponse{}
-	var answers []*spexv1.ListDeviationsResponse
-	for _, a := range n.router.OnAll(ctx, stale(req.GetConsistency()), func() *peerv1.ForwardRequest {
-		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Deviations{Deviations: req}}
-	}) {
-		if a.Err != nil {
-			resp.Failures = append(resp.Failures, &spexv1.ShardFailure{Shard: a.Shard, Error: api.ErrorDetail(a.Err)})
-			continue
-		}
-		answers = append(answers, a.Resp.GetDeviations())
-		resp.Truncated = resp.Truncated || a.Resp.GetDeviations().GetTruncated()
-	}
-	found := api.MergeDeviations(answers, req)
-	limits := callctx.LimitsFrom(ctx)
-	hidden := func(spec string, version uint64) bool {
-		return !limits.Allow(req.GetNamespace(), spec) || n.catalog.machine.Deleted(fsm.SpecKey{Namespace: req.GetNamespace(), Name: spec, Version: version})
-	}
-	found = slices.DeleteFunc(found, func(d *spexv1.DeviationInfo) bool { return hidden(d.GetSpec(), d.GetSpecVersion()) })
-	overflow := slices.DeleteFunc(api.MergeOverflow(answers), func(o *spexv1.DeviationOverflow) bool { return hidden(o.GetSpec(), o.GetSpecVersion()) })
-	resp.Rules = slices.DeleteFunc(api.MergeRules(answers, req), func(r *spexv1.RuleInfo) bool { return hidden(r.GetSpec(), r.GetSpecVersion()) })
-	n.noteRejections(ctx, req, found)
-	resp.Deviations = api.SelectDeviations(found, req)
-	resp.Truncated = resp.Truncated || len(resp.Deviations) == int(req.GetLimit()) && len(found) > len(resp.Deviations)
-	boundDeviations(resp)
-	api.SetOverflow(resp, overflow)
-	return resp, nil
 }
 
 // answerContext returns a context that ends some time before ctx, so that an incomplete

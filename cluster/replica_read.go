@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/sys/broken"
 	"github.com/spexio/spex/internal/wire/callctx"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -142,7 +143,7 @@ func (r *replica) serveDeviations(ctx context.Context, req *spexv1.ListDeviation
 	if _, err := r.prepareRead(ctx, req.GetConsistency(), 0); err != nil {
 		return nil, err
 	}
-	resp := &spexv1.ListDeviationsResponse{Deviations: api.Deviations(r.machine, req), Overflow: api.Overflow(r.machine, req), Rules: api.Rules(r.machine, req)}
+	resp := deviations.OfShard(r.machine, r.node.catalog.machine, req, r.node.cfg.Now())
 	boundDeviations(resp)
 	return resp, nil
 }
@@ -157,7 +158,7 @@ func boundDeviations(resp *spexv1.ListDeviationsResponse) {
 	for i, d := range resp.Deviations {
 		// Tag and length of the element take up to 6 bytes.
 		if size += proto.Size(d) + 6; size > maxAnswerBytes {
-			resp.Deviations, resp.Truncated = resp.Deviations[:i], true
+			resp.Deviations, resp.Truncated, resp.OnlyOverflow = resp.Deviations[:i], true, false
 			return
 		}
 	}

@@ -40,6 +40,8 @@ type Catalog struct {
 	// changes has the records of who changed what, the oldest first.
 	changes callers.Log
 	notes   notes.Notes
+	// decisions is empty before feature.Triage.
+	decisions decisions
 	// erasures wait for shards, the oldest first. They are replaced, never changed.
 	erasures []*statev1.PendingErasure
 	placing
@@ -75,6 +77,8 @@ func NewCatalog() *Catalog {
 		models:  newTree(func(a, b *catalogModel) bool { return a.key.Compare(b.key) < 0 }),
 		holders: callers.NewHolders(),
 		reports: reports.New(),
+
+		decisions: newDecisions(),
 	}
 }
 
@@ -143,6 +147,8 @@ func (c *Catalog) applyCommand(cmd *statev1.Command) Result {
 		return c.applyBeginSplit(kind.BeginSplit)
 	case *statev1.Command_FinishSplit:
 		return c.applyFinishSplit(kind.FinishSplit)
+	case *statev1.Command_MarkDeviations:
+		return c.applyMark(kind.MarkDeviations, cmd.GetPrincipal())
 	case *statev1.Command_BeginMigration:
 		return c.done(kind.BeginMigration.GetVersion(), true)
 	}
@@ -162,7 +168,7 @@ func (c *Catalog) supports(cmd *statev1.Command) bool {
 		*statev1.Command_RaiseFeatureLevel, *statev1.Command_IntroduceSpecification, *statev1.Command_FinishSeal,
 		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote, *statev1.Command_Erase, *statev1.Command_BeginMigration,
 		*statev1.Command_BeginRestore, *statev1.Command_EndRestore, *statev1.Command_RestoreRecords, *statev1.Command_RecordBackup,
-		*statev1.Command_SetShards, *statev1.Command_BeginSplit, *statev1.Command_FinishSplit,
+		*statev1.Command_SetShards, *statev1.Command_BeginSplit, *statev1.Command_FinishSplit, *statev1.Command_MarkDeviations,
 		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode, *statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
 		return true
 	}

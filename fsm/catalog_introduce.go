@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -21,7 +22,9 @@ func (c *Catalog) applyRaise(r *statev1.RaiseFeatureLevel) Result {
 			return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first", n.GetName(), n.GetFeatureLevel(), r.GetLevel())
 		}
 	}
-	c.featureLevel = r.GetLevel()
+	if c.featureLevel = r.GetLevel(); c.featureLevel >= feature.Triage {
+		c.noteOldDeletions()
+	}
 	return c.done(uint64(c.featureLevel), true)
 }
 

@@ -286,3 +286,14 @@ func (c *Catalog) ModelTransitions(key SpecKey) ([]model.Transition, ModelStatus
 	}
 	return m.content.Through(m.version), m.status(), true
 }
+
+// Namespaces lists the namespaces that have or had a specification, in order.
+func (c *Catalog) Namespaces() (list []string) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	c.specs.Scan(func(v *specVersion) bool {
+		list = append(list, v.key.Namespace)
+		return true
+	})
+	return slices.Compact(list)
+}

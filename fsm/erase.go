@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/spexio/spex/fsm/reports"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -80,7 +79,9 @@ func (e eraser) deviations(tree *btree.BTreeG[*deviation]) {
 
 // reports takes identifiers and request ids out of reports. The reports stay, or an erasure would hide a deviation
 // from a watcher that is behind.
-func (e eraser) reports(log *reports.Log) {
+func (e eraser) reports(log interface {
+	Rewrite(named func(id string) bool, change func(*statev1.ReportRecord))
+}) {
 	log.Rewrite(e.names, func(r *statev1.ReportRecord) {
 		if !e.covers(StepRefOf(r.GetStep())) {
 			return

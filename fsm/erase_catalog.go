@@ -72,6 +72,7 @@ func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
 		}
 	}
 	e.reports(&c.reports)
+	c.decisions.erase(e)
 	c.changes.RewriteReasons(e.namespace, e.text)
 	c.eraseNotifications(e)
 }

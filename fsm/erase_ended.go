@@ -19,12 +19,16 @@ func (s *Shard) eraseEnded(namespace string) {
 	s.loseOrphans(namespace)
 	var quoted []StepRef
 	var keys []Key
-	_ = s.reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
+	note := func(r *statev1.ReportRecord) error {
 		if ref := ownerOf(r); ref.Namespace == namespace && hasValues(r) {
 			quoted, keys = append(quoted, ref), append(keys, ref.Key)
 		}
 		return nil
-	})
+	}
+	_ = s.reports.Each(note) // only note could fail
+	for _, r := range s.ledger.Reports() {
+		_ = note(r)
+	}
 	// A split leaves the reports with the parent, which cannot know whether the instances of the child exist. They count as ended.
 	live := s.records.incarnations(keys)
 	ended := func(ref StepRef) bool { return ref.Incarnation == 0 || ref.Incarnation != live[ref.Key] }
@@ -32,11 +36,14 @@ func (s *Shard) eraseEnded(namespace string) {
 	for _, ref := range quoted {
 		ids[ref.ID] = ids[ref.ID] || ended(ref)
 	}
-	s.reports.Rewrite(func(id string) bool { return ids[id] }, func(r *statev1.ReportRecord) {
+	named := func(id string) bool { return ids[id] }
+	strip := func(r *statev1.ReportRecord) {
 		if ref := ownerOf(r); ref.Namespace == namespace && ended(ref) {
 			eraseValues(r)
 		}
-	})
+	}
+	s.reports.Rewrite(named, strip)
+	s.ledger.Rewrite(named, strip)
 }
 
 // ownerOf returns the instance whose values a report quotes. The incarnation is 0 for a lost step whose instance was gone: its report

@@ -49,6 +49,7 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		}
 	}
 	e.reports(&s.reports)
+	e.reports(s.ledger)
 	if e.ended {
 		s.eraseEnded(e.namespace)
 	}

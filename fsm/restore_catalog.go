@@ -95,6 +95,7 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
 	}
 	c.specs.Clear()
 	c.models.Clear()
+	c.decisions.Clear()
 	c.settings = SettingsOf(next.GetSettings())
 	c.reports.Retain(c.settings.ReportRetention)
 	c.now = max(c.now, min(next.GetTimeUnixNano(), maxTime))
@@ -128,6 +129,10 @@ func (c *Catalog) applyEndRestore(e *statev1.EndRestore) Result {
 		phase = statev1.RestorePhase_RESTORE_PHASE_CANCELLED
 		c.specs.Clear()
 		c.models.Clear()
+		c.decisions.Clear()
+	}
+	if c.level >= feature.Triage {
+		c.noteOldDeletions()
 	}
 	c.setRestore(c.restore, phase)
 	return c.done(c.restore.GetRevision(), true)

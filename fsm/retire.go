@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -85,6 +86,9 @@ func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 	note := newSpecState(key)
 	if p != nil {
 		note.mode, note.modeRevision = p.mode, p.modeRevision
+		if s.level >= feature.Ledger {
+			p.retireInto(s.ledger)
+		}
 	}
 	note.droppedAt = max(s.now, 1)
 	s.specs[key] = note

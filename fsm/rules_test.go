@@ -21,8 +21,8 @@ rules:
   - {name: back, action: take, per: [k], expect: put, within: 4m}
 `
 
-// ledger does what loanRules say. It sees each step once.
-type ledger struct {
+// loanBook does what loanRules say. It sees each step once.
+type loanBook struct {
 	seq     int
 	balance map[string]int
 	loans   map[string]*loan
@@ -41,11 +41,11 @@ type booking struct {
 	arrived     time.Time
 }
 
-func (l *ledger) note(kind string, seq int, rule string) {
+func (l *loanBook) note(kind string, seq int, rule string) {
 	l.news = append(l.news, fmt.Sprintf("%s %d %s", kind, seq, rule))
 }
 
-func (l *ledger) pass(now time.Time) {
+func (l *loanBook) pass(now time.Time) {
 	for open := range maps.Values(l.loans) {
 		if !open.reported && now.After(open.due) {
 			open.reported = true
@@ -54,7 +54,7 @@ func (l *ledger) pass(now time.Time) {
 	}
 }
 
-func (l *ledger) book(b booking, now time.Time) {
+func (l *loanBook) book(b booking, now time.Time) {
 	l.seq++
 	open := l.loans[b.key]
 	inTime := open != nil && !b.arrived.After(open.due)
@@ -76,7 +76,7 @@ func (l *ledger) book(b booking, now time.Time) {
 
 func TestRulesAreExactAcrossDuplicatesHoldsAndSnapshots(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w, want := newTills(t, loanRules), ledger{seq: 1, balance: map[string]int{}, loans: map[string]*loan{}}
+		w, want := newTills(t, loanRules), loanBook{seq: 1, balance: map[string]int{}, loans: map[string]*loan{}}
 		w.begin("a")
 		var sent []*statev1.Command
 		var held []booking // each follows from the next

@@ -11,7 +11,9 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/fsm/stage"
 	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -43,9 +45,11 @@ type Shard struct {
 	outbox     *btree.BTreeG[*statev1.OutboxItem]
 	nextOutbox uint64
 	reports    reports.Log
-	retention  retention
-	restore    restore
-	lineage    lineage
+	// ledger counts the reports. It is empty before feature.Ledger.
+	ledger    ledger.Ledger
+	retention retention
+	restore   restore
+	lineage   lineage
 	// erasedBegins takes the place of tombstones for erased instances.
 	erasedBegins erasedBegins
 	// marks stand for the positions of identifiers that are gone.
@@ -85,7 +89,7 @@ func (s *Shard) reset() {
 	s.holdEnds, s.heldCount, s.heldBytes = newTree(holdEnd.less), 0, 0
 	s.outbox = newTree(func(a, b *statev1.OutboxItem) bool { return a.GetId() < b.GetId() })
 	s.reports, s.retention, s.restore = reports.New(), retention{}, restore{}
-	s.nextOutbox, s.live = 1, 0
+	s.nextOutbox, s.live, s.ledger = 1, 0, ledger.New()
 	s.soonest = noDeadline
 }
 
@@ -311,6 +315,9 @@ func (s *Shard) begin(commands []*statev1.Command) {
 		s.level = max(s.level, s.lastLevel)
 	} else if s.level >= LevelLookup {
 		s.soonest = 0 // other deadlines may count now
+	}
+	if s.lastLevel < feature.Ledger && s.level >= feature.Ledger {
+		s.ledger = s.firstLedger()
 	}
 	s.lastLevel = s.level
 	s.records.now = s.now

@@ -181,6 +181,9 @@ func (s *Shard) addOccurrence(d *deviation, o occurrence) {
 		d.storedAt, d.run = max(d.lastStored(), o.at), cmp.Or(d.run, o.proof)
 	}
 	d.count++
+	if s.level >= feature.Ledger {
+		d.course.Add(s.now)
+	}
 	if now < first {
 		d.first, d.firstAt, d.firstEvent = o.ref, o.at, o.event
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm/versioned"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -91,6 +92,8 @@ type deviation struct {
 	consequences uint64
 	examples     []*typesv1.Transition
 	storedAt     int64
+	// course is empty before feature.Ledger.
+	course ledger.Course
 }
 
 func newSpecState(key SpecKey) *specState {

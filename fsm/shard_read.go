@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -154,6 +155,8 @@ type DeviationView struct {
 	Consequences *typesv1.Consequences
 	// LastStored is when the newest step or consequence was stored.
 	LastStored time.Time
+	// Course says when the shard has counted the steps.
+	Course ledger.Course
 }
 
 // Deviations lists the distinct deviating transitions of a namespace; an empty
@@ -187,7 +190,7 @@ func (p *specState) deviationView(d *deviation) DeviationView {
 		Spec: p.key, Transition: d.t, Verdict: d.verdict, Reason: d.reason, Explanation: d.explanation, Grade: d.grade, Count: d.count,
 		First: d.first, Last: d.last, FirstAt: time.Unix(0, d.firstAt), LastAt: time.Unix(0, d.lastAt),
 		FirstEvent: eventTime(d.firstEvent), LastEvent: eventTime(d.lastEvent),
-		Conformance: p.listedAs(d), Consequences: d.consequencesMessage(), LastStored: time.Unix(0, d.lastStored()),
+		Conformance: p.listedAs(d), Consequences: d.consequencesMessage(), LastStored: time.Unix(0, d.lastStored()), Course: d.course,
 	}
 	v.Allowed = v.Conformance == conformance.New
 	if d.explanation == "" && d.reason != "" {

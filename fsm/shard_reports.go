@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/spexio/spex/fsm/reports"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -14,8 +15,13 @@ type ReportPage = reports.Page
 // ReportGap names reports that were dropped.
 type ReportGap = reports.Gap
 
-// report sets the id and the time of a report, and adds it to the log of the shard.
-func (s *Shard) report(r *statev1.ReportRecord) { s.reports.Add(r, s.now) }
+// report sets the id and the time of a report, and adds it to the log of the shard and to its ledger.
+func (s *Shard) report(r *statev1.ReportRecord) {
+	s.reports.Add(r, s.now)
+	if s.level >= feature.Ledger {
+		s.ledger.Take(r)
+	}
+}
 
 // Reports lists up to limit reports after an id; see reports.Log.Page.
 func (s *Shard) Reports(after uint64, filter ReportFilter, limit int) ReportPage {

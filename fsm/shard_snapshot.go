@@ -69,7 +69,7 @@ func (s *Shard) view(records *recordsView) *snapshot.View {
 	for i, p := range specs {
 		specs[i] = p.clone()
 	}
-	counts, marks := s.tallies.Clone(), s.marks.tree.Copy()
+	counts, marks, entries := s.tallies.Clone(), s.marks.tree.Copy(), s.ledger.Pinned()
 	awaiting, held, outbox, log := s.awaiting.Copy(), s.held.Copy(), s.outbox.Copy(), s.reports.Clone()
 	return snapshot.NewView(s.applied, func(emit func(*statev1.Record) error) error {
 		if err := emit(&statev1.Record{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}); err != nil {
@@ -85,6 +85,11 @@ func (s *Shard) view(records *recordsView) *snapshot.View {
 		}
 		if err := counts.Records(emit); err != nil {
 			return err
+		}
+		for e := range entries {
+			if err := emit(e.Record()); err != nil {
+				return err
+			}
 		}
 		if err := records.each(func(r *record) error { return r.records(emit) }); err != nil {
 			return err
@@ -164,7 +169,7 @@ func (d *deviation) record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
 		Transition: transitionProto(d.t), Verdict: d.verdict, Reason: d.reason, Explanation: d.explanation, Grade: d.grade, Count: d.count,
 		First: d.first.Proto(), FirstTime: d.firstAt, Last: d.last.Proto(), LastTime: d.lastAt, Order: d.order, Joint: d.joint, RunViolation: d.run,
-		FirstEventTime: d.firstEvent, LastEventTime: d.lastEvent, Consequences: d.consequencesMessage(), LastStoredTime: d.storedAt,
+		FirstEventTime: d.firstEvent, LastEventTime: d.lastEvent, Consequences: d.consequencesMessage(), LastStoredTime: d.storedAt, Course: d.course.Flat(),
 	}}}
 }
 

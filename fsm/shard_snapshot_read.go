@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/fsm/versioned"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/snaprecord"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -56,7 +57,7 @@ func (s *Shard) become(next *Shard) {
 	s.records, s.specs, s.awaiting = next.records, next.specs, next.awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
-	s.soonest, s.retention, s.tallies = 0, next.retention, next.tallies
+	s.soonest, s.retention, s.tallies, s.ledger = 0, next.retention, next.tallies, next.ledger
 	s.restore, s.lineage, s.level, s.lastLevel = next.restore, next.lineage, next.level, next.level
 	s.erased, s.erasedBegins, s.marks.tree = next.erased, next.erasedBegins, next.marks.tree
 }
@@ -230,6 +231,8 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.restoreHeld(kind.Held)
 	case *statev1.Record_Tally:
 		b.tallies.Restore(kind.Tally)
+	case *statev1.Record_Ledger:
+		b.ledger.Set(ledger.EntryOf(kind.Ledger))
 	case *statev1.Record_Outbox:
 		if b.merge {
 			b.sendAgain(kind.Outbox)
@@ -277,6 +280,7 @@ func restoreDeviation(d *statev1.DeviationRecord) *deviation {
 		first: StepRefOf(d.GetFirst()), firstAt: d.GetFirstTime(), last: StepRefOf(d.GetLast()), lastAt: d.GetLastTime(),
 		order: d.GetOrder(), joint: d.GetJoint(), run: d.GetRunViolation(), firstEvent: d.GetFirstEventTime(), lastEvent: d.GetLastEventTime(),
 		consequences: d.GetConsequences().GetCount(), examples: d.GetConsequences().GetExamples(), storedAt: d.GetLastStoredTime(),
+		course: ledger.CourseOf(d.GetCourse()),
 	}
 }
 

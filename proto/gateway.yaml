@@ -83,6 +83,12 @@ http:
       body: "*"
     - selector: spex.v1.ModelService.ListDeviations
       get: /v1/namespaces/{namespace}/deviations
+    - selector: spex.v1.TriageService.MarkDeviations
+      post: /v1/namespaces/{namespace}/deviations:mark
+      body: "*"
+
+    - selector: spex.v1.NamespaceService.ListNamespaces
+      get: /v1/namespaces
 
     - selector: spex.v1.WatchService.Watch
       get: /v1/namespaces/{namespace}/reports:watch

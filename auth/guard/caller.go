@@ -100,6 +100,12 @@ func (c *Caller) CheckStep(method, namespace string) (specs []string, err error)
 	return in.Specs, nil
 }
 
+// MayRead reports whether the caller may read a specification. It records no refusal.
+func (c *Caller) MayRead(namespace, spec string) bool {
+	r := c.current()
+	return r == nil || c.advisory || checkRole(r, c.method, auth.Reader, namespace, spec) == nil
+}
+
 func (c *Caller) current() *auth.Rights {
 	if c == nil {
 		return nil

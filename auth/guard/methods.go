@@ -66,6 +66,10 @@ var Methods = map[string]Method{
 
 	spexv1.CountService_CountInstances_FullMethodName: {Role: auth.Reader, Place: Filtered},
 
+	spexv1.TriageService_MarkDeviations_FullMethodName: {Role: auth.Owner, Place: Filtered},
+	// Its response has only what the caller may read.
+	spexv1.NamespaceService_ListNamespaces_FullMethodName: {Role: auth.Anybody},
+
 	spexv1.ErasureService_EraseInstances_FullMethodName: {Role: auth.Owner, Place: Filtered},
 	spexv1.ErasureService_GetErasure_FullMethodName:     {Role: auth.Owner, Place: Filtered},
 

@@ -120,21 +120,18 @@ func (e *engine) LearnModel(ctx context.Context, req *spexv1.LearnModelRequest) 
 	return clientResult(e.service.LearnModel(ctx, req))
 }
 
-// ListDeviations lists the distinct deviating transitions, the most frequent first.
-func (e *engine) ListDeviations(_ context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
-	if err := api.CheckDeviations(req); err != nil {
+// ListDeviations returns what is wrong in a namespace, and what was not checked.
+func (e *engine) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+	if err := cmp.Or(api.CheckDeviations(req), e.checkOpen()); err != nil {
 		return nil, clientError(err)
 	}
-	if err := e.checkOpen(); err != nil {
+	return e.deviations().List(ctx, req), nil
+}
+
+// MarkDeviations sets the state of deviations.
+func (e *engine) MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
+	if err := cmp.Or(api.CheckMark(req), e.checkOpen()); err != nil {
 		return nil, clientError(err)
 	}
-	found := api.Deviations(e.shard, req)
-	for _, d := range found {
-		api.Note(e.catalog, fsm.SpecKey{Namespace: req.Namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}, d)
-	}
-	list := api.SelectDeviations(found, req)
-	resp := &spexv1.ListDeviationsResponse{Deviations: list, Truncated: len(list) == int(req.Limit) && len(found) > len(list)}
-	resp.Rules = api.Rules(e.shard, req)
-	api.SetOverflow(resp, api.Overflow(e.shard, req))
-	return resp, nil
+	return clientResult(e.deviations().Mark(ctx, req))
 }

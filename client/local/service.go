@@ -8,6 +8,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/node/models"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -27,7 +28,7 @@ func (e *engine) newService() *models.Service {
 		SealTimeout: func(context.Context) time.Duration { return time.Hour },
 		// Only a failure of the engine keeps a model from learning again, and the caller must know of that.
 		StillSealing: func(_ fsm.SpecKey, _, failure error) error { return failure },
-		Gather:       e.gather, Deviations: e.allDeviations,
+		Gather:       e.gather, Deviations: e.ListDeviations,
 		// Each comparison has the whole budget of the judge; see computeWithin.
 		CheckContext: context.WithCancel,
 		Equivalent:   e.equivalent, Compare: e.compareAccepted,
@@ -86,16 +87,6 @@ func (e *engine) gather(ctx context.Context, key fsm.SpecKey, series bool) (api.
 	return e.counts(v.Key, series), nil, nil
 }
 
-// allDeviations lists every deviation of the shard from a specification. The shard may have deviations that the catalog
-// does not have yet.
-func (e *engine) allDeviations(_ context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
-	resp := &spexv1.ListDeviationsResponse{}
-	for _, d := range e.shard.Deviations(req.GetNamespace(), req.GetSpec()) {
-		resp.Deviations = append(resp.Deviations, api.Deviation(d))
-	}
-	return resp, nil
-}
-
 // equivalent reports whether a model is equivalent to its specification, and nil if that is not known within the budget
 // of the judge.
 func (e *engine) equivalent(ctx context.Context, v fsm.SpecView) *bool {
@@ -109,4 +100,25 @@ func (e *engine) equivalent(ctx context.Context, v fsm.SpecView) *bool {
 		return nil
 	}
 	return equivalent
+}
+
+// deviations describes the engine to the code that makes the list of deviations.
+func (e *engine) deviations() deviations.Service {
+	return deviations.Service{
+		Catalog: e.catalog, Now: e.opts.Now,
+		Ask: func(_ context.Context, req *spexv1.ListDeviationsRequest) ([]*spexv1.ListDeviationsResponse, []*spexv1.ShardFailure) {
+			return []*spexv1.ListDeviationsResponse{deviations.OfShard(e.shard, e.catalog, req, e.opts.Now())}, nil
+		},
+		Propose: func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+			results := make(chan *fsm.CatalogResult, 1) // the loop may go on after ctx has ended
+			if err := e.service.Alone(ctx, func() error {
+				res, err := e.applyToCatalog(ctx, cmd)
+				results <- res
+				return err
+			}); err != nil {
+				return nil, err
+			}
+			return <-results, nil
+		},
+	}
 }

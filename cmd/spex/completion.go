@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/cmd/spex/internal/watch"
 	"github.com/spexio/spex/internal/text/termtext"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 const (
@@ -31,6 +32,7 @@ type completer func(ctx context.Context, c *client.Client, args []string, word s
 // argumentCompleters has a completer for each name of an argument in the usage of commands.
 var argumentCompleters = map[string]completer{
 	"SPEC": completeSpecs, "NAME": completeSpecs, "ID": completeInstances, "NODE": cluster.CompleteNodes, "TRANSITION": completeDeviations,
+	"DEVIATION": completeDeviationIDs,
 }
 
 // fileArguments has the names of the arguments for which the shell offers files.
@@ -47,7 +49,7 @@ var flagWords = map[string][]cobra.Completion{
 
 // addCompletions lets shells complete the arguments and flags of a command and of its subcommands.
 func addCompletions(a *cli.App, cmd *cobra.Command) {
-	if cmd.ValidArgsFunction == nil && !cmd.HasSubCommands() {
+	if cmd.ValidArgsFunction == nil && (!cmd.HasSubCommands() || strings.Contains(cmd.Use, "DEVIATION")) {
 		cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			return completeArgument(a, cmd, args, word)
 		}
@@ -162,6 +164,17 @@ func completeDeviations(ctx context.Context, c *client.Client, args []string, wo
 		t := d.GetTransition()
 		if text := view.ShowTransition(t.GetFrom(), t.GetAction(), t.GetTo()); strings.HasPrefix(text, word) && d.GetRejection() == nil {
 			found = append(found, text)
+		}
+	}
+	return found, err
+}
+
+// completeDeviationIDs offers the ids of the worst deviations.
+func completeDeviationIDs(ctx context.Context, c *client.Client, _ []string, word string) (found []cobra.Completion, err error) {
+	resp, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{OnlyList: true, Limit: maxCompletions, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
+	for _, d := range resp.GetList() {
+		if strings.HasPrefix(d.GetId(), word) {
+			found = append(found, cobra.CompletionWithDesc(d.GetId(), d.GetState()+": "+d.GetTitle()))
 		}
 	}
 	return found, err

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/cmd/spex/internal/model"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -35,14 +35,14 @@ func TestFailOnDeviationBeyondTheAnswer(t *testing.T) {
 	s := startServer(t)
 	var deviations []*spexv1.DeviationInfo
 	rejected := &spexv1.DeviationInfo{Spec: "order", SpecVersion: 1, Count: 1, Rejection: &spexv1.Rejection{Owner: "shop", Reason: "a bug"}}
-	for i := range model.MaxDeviations {
+	for i := range api.MaxDeviations {
 		d := proto.CloneOf(rejected)
 		d.LastInstance = fmt.Sprint(i)
 		deviations = append(deviations, d)
 	}
 	sh := newShell(withFault(t, s, listing(deviations, nil)))
 	if code := sh.run(t, "deviations", "--limit", "1", "--fail-on-deviation"); code != 0 {
-		t.Errorf("%d rejected deviations: exit %d: %s", model.MaxDeviations, code, sh.stderr.String())
+		t.Errorf("%d rejected deviations: exit %d: %s", api.MaxDeviations, code, sh.stderr.String())
 	}
 	sh = newShell(withFault(t, s, listing(append(deviations, rejected), nil)))
 	if code := sh.run(t, "deviations", "--limit", "1", "--fail-on-deviation"); code != cli.ExitNo || !strings.Contains(sh.stderr.String(), "--spec") {

@@ -56,7 +56,7 @@ func newRootCommand(a *cli.App) *cobra.Command {
 	a.AddFlags(root)
 	addCompletions(a, root)
 	cli.SetHelp(root, offline,
-		cli.CommandGroup{Title: "Check a running system", Names: "spec instance model deviations watch ingest replay refused"},
+		cli.CommandGroup{Title: "Check a running system", Names: "spec namespaces instance model deviations watch ingest replay refused"},
 		cli.CommandGroup{Title: "Check files, without a server", Names: "check diff log lts"},
 		cli.CommandGroup{Title: "Run a cluster", Names: "dev server cluster cert token changes notify backup restore recover"},
 		cli.CommandGroup{Title: "Measure and test a cluster", Names: "bench drill"})
@@ -72,6 +72,7 @@ func commands(a *cli.App) []*cobra.Command {
 	version := buildVersion().Version
 	return []*cobra.Command{
 		spec.NewCommand(a),
+		spec.NewNamespacesCommand(a),
 		instance.NewCommand(a),
 		model.NewCommand(a),
 		ingest.NewCommand(a),

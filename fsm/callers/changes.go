@@ -146,6 +146,8 @@ func (c *Change) describe(cmd *statev1.Command, done Done) bool {
 	case *statev1.Command_RejectDeviations:
 		r := kind.RejectDeviations
 		return ofModel("deviations rejected", r.GetSpec(), ", %d transitions, for %s: %s", len(r.GetTransitions()), r.GetOwner(), r.GetReason())
+	case *statev1.Command_MarkDeviations:
+		return c.describeMark(kind.MarkDeviations.GetDecisions())
 	case *statev1.Command_Erase:
 		return about("instances erased", kind.Erase.GetNamespace(), "", "erasure=%d identifiers=%d", done.Version, len(kind.Erase.GetInstances()))
 	case *statev1.Command_BeginMigration:
@@ -209,4 +211,32 @@ func placementText(s *statev1.SetPlacement) string {
 		parts = append(parts, fmt.Sprintf("replicas=%d", *s.Replicas))
 	}
 	return strings.Join(parts, " ")
+}
+
+// describeMark describes decisions that differ only in their deviations. The subject is empty if these are of several specifications.
+func (c *Change) describeMark(all []*statev1.Decision) bool {
+	const named = 5
+	d := all[0]
+	c.Action, c.Namespace, c.Subject = "deviation marked "+d.GetState(), d.GetNamespace(), d.GetSpec()
+	for i, other := range all {
+		if other.GetSpec() != d.GetSpec() {
+			c.Subject = ""
+		}
+		if i < named {
+			c.Detail += " " + other.GetId()
+		}
+	}
+	if c.Detail = c.Detail[1:]; len(all) > named {
+		c.Detail += fmt.Sprintf(" and %d more", len(all)-named)
+	}
+	if d.GetUntil() != 0 {
+		c.Detail += ", until " + time.Unix(0, d.GetUntil()).UTC().Format(time.RFC3339)
+	}
+	if d.GetOwner() != "" {
+		c.Detail += ", for " + d.GetOwner()
+	}
+	if d.GetNote() != "" {
+		c.Detail += ": " + d.GetNote()
+	}
+	return true
 }

@@ -91,6 +91,10 @@ const (
 	SafeSplit = 9
 	// SelectByEventTime: all nodes know event_time, event_age and has_event_time in the expressions that select instances.
 	SelectByEventTime = 9
+	// Ledger: a shard counts each kind of deviation with its course, also after its version is retired.
+	Ledger = 9
+	// Triage: the catalog keeps the states of deviations, and when a specification was deleted.
+	Triage = 9
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -266,6 +266,11 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	if counts, ok := backend.(Counts); ok {
 		spexv1.RegisterCountServiceServer(server, &countServer{backend: counts})
 	}
+	if triage, ok := backend.(Triage); ok {
+		both := &triageServer{backend: triage}
+		spexv1.RegisterTriageServiceServer(server, both)
+		spexv1.RegisterNamespaceServiceServer(server, both)
+	}
 	if erasures, ok := backend.(Erasures); ok {
 		spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: erasures})
 	}

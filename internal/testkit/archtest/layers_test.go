@@ -15,7 +15,7 @@ var layers = [][]string{
 	{"internal/ingest", "backup", "drill", "spextest", "transport"},
 	{"server", "client/local", "internal/logs"},
 	{"client", "transport/rpc", "transport/httpapi", "console", "webhook", "cluster"},
-	{"internal/node/models"},
+	{"internal/node/models", "internal/node/deviations"},
 	{"api", "auth/guard", "shard"},
 	{"internal/node"},
 	{"query"},

@@ -12,14 +12,16 @@
 package spexv1
 
 import (
-	v1 "github.com/spexio/spex/proto/spex/types/v1"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
+
+	v1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 const (
@@ -245,11 +247,14 @@ func (ImportMode) EnumDescriptor() ([]byte, []int) {
 type DeviationOrder int32
 
 const (
-	// By count, the most frequent first.
+	// By count, the most frequent first. In `list`, those that are back stand before, and steps
+	// before rules, timeouts and lost steps.
 	DeviationOrder_DEVIATION_ORDER_UNSPECIFIED DeviationOrder = 0
 	// Those that violate the specification first, then by the time of the first occurrence,
 	// the latest first.
 	DeviationOrder_DEVIATION_ORDER_NEWEST DeviationOrder = 1
+	// In `list`: back, open, known, fixed; then those that fail a gate, then the latest first.
+	DeviationOrder_DEVIATION_ORDER_WORST DeviationOrder = 2
 )
 
 // Enum value maps for DeviationOrder.
@@ -257,10 +262,12 @@ var (
 	DeviationOrder_name = map[int32]string{
 		0: "DEVIATION_ORDER_UNSPECIFIED",
 		1: "DEVIATION_ORDER_NEWEST",
+		2: "DEVIATION_ORDER_WORST",
 	}
 	DeviationOrder_value = map[string]int32{
 		"DEVIATION_ORDER_UNSPECIFIED": 0,
 		"DEVIATION_ORDER_NEWEST":      1,
+		"DEVIATION_ORDER_WORST":       2,
 	}
 )
 
@@ -5555,14 +5562,27 @@ type ListDeviationsRequest struct {
 	SpecVersion uint64 `protobuf:"varint,210,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// Only this one. It needs a specification.
 	Transition *v1.Transition `protobuf:"bytes,211,opt,name=transition,proto3" json:"transition,omitempty"`
-	// Only deviations that nobody has rejected.
+	// Only deviations that nobody has rejected; in `list`, those that are open or back.
 	Unreviewed bool           `protobuf:"varint,212,opt,name=unreviewed,proto3" json:"unreviewed,omitempty"`
 	Order      DeviationOrder `protobuf:"varint,213,opt,name=order,proto3,enum=spex.v1.DeviationOrder" json:"order,omitempty"`
 	// Also return this many of the newest occurrences of each deviation, up to 1,000, and
 	// its activity. It needs a specification.
 	Occurrences uint32 `protobuf:"varint,214,opt,name=occurrences,proto3" json:"occurrences,omitempty"`
-	// Only the rule with this name, and no deviations.
-	Rule          string `protobuf:"bytes,500,opt,name=rule,proto3" json:"rule,omitempty"`
+	// Only the rule with this name, and its deviations.
+	Rule string `protobuf:"bytes,500,opt,name=rule,proto3" json:"rule,omitempty"`
+	// Leaves out `deviations`, and the occurrences in `rules`. This is quicker.
+	OnlyList bool `protobuf:"varint,900,opt,name=only_list,json=onlyList,proto3" json:"only_list,omitempty"`
+	// The fields from here on select from `list`. Only the deviations with these ids, up to 100.
+	// With ids, occurrences need no specification.
+	Ids []string `protobuf:"bytes,901,rep,name=ids,proto3" json:"ids,omitempty"`
+	// Only these states and kinds; see DeviationInfo.
+	States []string `protobuf:"bytes,902,rep,name=states,proto3" json:"states,omitempty"`
+	Kinds  []string `protobuf:"bytes,903,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	// Only deviations that the cluster has received in this time. Their counts still cover all time.
+	Since *timestamppb.Timestamp `protobuf:"bytes,904,opt,name=since,proto3" json:"since,omitempty"`
+	Until *timestamppb.Timestamp `protobuf:"bytes,905,opt,name=until,proto3" json:"until,omitempty"`
+	// Nodes set this for each other.
+	Periods       *Periods `protobuf:"bytes,906,opt,name=periods,proto3" json:"periods,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5667,13 +5687,66 @@ func (x *ListDeviationsRequest) GetRule() string {
 	return ""
 }
 
+func (x *ListDeviationsRequest) GetOnlyList() bool {
+	if x != nil {
+		return x.OnlyList
+	}
+	return false
+}
+
+func (x *ListDeviationsRequest) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *ListDeviationsRequest) GetStates() []string {
+	if x != nil {
+		return x.States
+	}
+	return nil
+}
+
+func (x *ListDeviationsRequest) GetKinds() []string {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+func (x *ListDeviationsRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *ListDeviationsRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *ListDeviationsRequest) GetPeriods() *Periods {
+	if x != nil {
+		return x.Periods
+	}
+	return nil
+}
+
 // Occurrence is a step that deviated.
 type Occurrence struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Instance      string                 `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
-	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
-	EventTime     *timestamppb.Timestamp `protobuf:"bytes,230,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Instance  string                 `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	Seq       uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	Time      *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,230,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	// What was found at this step, unless the deviation is of the kind "step".
+	Explanation string `protobuf:"bytes,900,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// Only between nodes: this cancels the occurrence of the same step.
+	Withdrawn     bool `protobuf:"varint,901,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5736,6 +5809,526 @@ func (x *Occurrence) GetEventTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Occurrence) GetExplanation() string {
+	if x != nil {
+		return x.Explanation
+	}
+	return ""
+}
+
+func (x *Occurrence) GetWithdrawn() bool {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return false
+}
+
+// Periods are consecutive times of the same length.
+type Periods struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Start         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
+	Length        *durationpb.Duration   `protobuf:"bytes,2,opt,name=length,proto3" json:"length,omitempty"`
+	Count         uint32                 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Periods) Reset() {
+	*x = Periods{}
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Periods) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Periods) ProtoMessage() {}
+
+func (x *Periods) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Periods.ProtoReflect.Descriptor instead.
+func (*Periods) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *Periods) GetStart() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *Periods) GetLength() *durationpb.Duration {
+	if x != nil {
+		return x.Length
+	}
+	return nil
+}
+
+func (x *Periods) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+// Triage is the newest decision about a deviation.
+type Triage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "open", "known" or "fixed".
+	State     string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	Owner     string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Note      string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
+	Principal string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	Time      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	// When a known deviation is open again.
+	Until *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`
+	// Set if nobody decided, but the specification no longer forbids it since this version.
+	ByVersion     uint64 `protobuf:"varint,7,opt,name=by_version,json=byVersion,proto3" json:"by_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Triage) Reset() {
+	*x = Triage{}
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Triage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Triage) ProtoMessage() {}
+
+func (x *Triage) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Triage.ProtoReflect.Descriptor instead.
+func (*Triage) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *Triage) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Triage) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Triage) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *Triage) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *Triage) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *Triage) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+func (x *Triage) GetByVersion() uint64 {
+	if x != nil {
+		return x.ByVersion
+	}
+	return 0
+}
+
+// Checked says how much of a specification was checked.
+type Checked struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spec  string                 `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// The newest version; 0 if the specification is deleted.
+	SpecVersion uint64 `protobuf:"varint,2,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	// The steps in the time of the request, without adoptions and internal steps.
+	Steps uint64 `protobuf:"varint,3,opt,name=steps,proto3" json:"steps,omitempty"`
+	// The instances of all time, also those that were pruned.
+	Instances    uint64                 `protobuf:"varint,4,opt,name=instances,proto3" json:"instances,omitempty"`
+	LastStepTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_step_time,json=lastStepTime,proto3" json:"last_step_time,omitempty"`
+	// How many instances are overdue now, by a rule or a timeout, in each state.
+	Overdue map[string]uint64 `protobuf:"bytes,6,rep,name=overdue,proto3" json:"overdue,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The steps that await their verdict.
+	Pending uint64 `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
+	// Only without a specification: the steps of the namespace that wait for their causes.
+	Held          uint64 `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Checked) Reset() {
+	*x = Checked{}
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Checked) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Checked) ProtoMessage() {}
+
+func (x *Checked) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Checked.ProtoReflect.Descriptor instead.
+func (*Checked) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *Checked) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *Checked) GetSpecVersion() uint64 {
+	if x != nil {
+		return x.SpecVersion
+	}
+	return 0
+}
+
+func (x *Checked) GetSteps() uint64 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *Checked) GetInstances() uint64 {
+	if x != nil {
+		return x.Instances
+	}
+	return 0
+}
+
+func (x *Checked) GetLastStepTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastStepTime
+	}
+	return nil
+}
+
+func (x *Checked) GetOverdue() map[string]uint64 {
+	if x != nil {
+		return x.Overdue
+	}
+	return nil
+}
+
+func (x *Checked) GetPending() uint64 {
+	if x != nil {
+		return x.Pending
+	}
+	return 0
+}
+
+func (x *Checked) GetHeld() uint64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+// BlindSpot is something that was not checked. It is neither a pass nor a deviation.
+type BlindSpot struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "rule_unchecked", "rule_never_ran", "no_steps", "learning", "pending", "held", "shard",
+	// "truncated" or "upgrade". There may be more.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// Empty if it is about the namespace.
+	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Rule string `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
+	// A sentence that says what was not checked.
+	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	// How many were not checked, of how many; 0 if that does not apply.
+	Count uint64 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
+	Total uint64 `protobuf:"varint,6,opt,name=total,proto3" json:"total,omitempty"`
+	// For "rule_unchecked": the newest case of the most frequent reason, with that reason in words.
+	Example     *Occurrence `protobuf:"bytes,7,opt,name=example,proto3" json:"example,omitempty"`
+	Action      string      `protobuf:"bytes,8,opt,name=action,proto3" json:"action,omitempty"`
+	SpecVersion uint64      `protobuf:"varint,9,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	// An expression that selects the instances of the specification that it is about, or empty.
+	Where         string `protobuf:"bytes,10,opt,name=where,proto3" json:"where,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlindSpot) Reset() {
+	*x = BlindSpot{}
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlindSpot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlindSpot) ProtoMessage() {}
+
+func (x *BlindSpot) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlindSpot.ProtoReflect.Descriptor instead.
+func (*BlindSpot) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *BlindSpot) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *BlindSpot) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *BlindSpot) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *BlindSpot) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *BlindSpot) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *BlindSpot) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *BlindSpot) GetExample() *Occurrence {
+	if x != nil {
+		return x.Example
+	}
+	return nil
+}
+
+func (x *BlindSpot) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *BlindSpot) GetSpecVersion() uint64 {
+	if x != nil {
+		return x.SpecVersion
+	}
+	return 0
+}
+
+func (x *BlindSpot) GetWhere() string {
+	if x != nil {
+		return x.Where
+	}
+	return ""
+}
+
+// DeviationSummary is about all deviations in the time, and of the specification and the kinds,
+// of a request. Its states and its limit do not change it.
+type DeviationSummary struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// All this in a line: "No deviations in 1,204 steps of 310 instances; 1 rule unchecked for 12 %".
+	Headline string `protobuf:"bytes,1,opt,name=headline,proto3" json:"headline,omitempty"`
+	// How many deviations are in each state.
+	Back  uint32 `protobuf:"varint,2,opt,name=back,proto3" json:"back,omitempty"`
+	Open  uint32 `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`
+	Known uint32 `protobuf:"varint,4,opt,name=known,proto3" json:"known,omitempty"`
+	Fixed uint32 `protobuf:"varint,5,opt,name=fixed,proto3" json:"fixed,omitempty"`
+	// Why a gate fails: a deviation has `fails`, or nothing was checked. Empty if it passes.
+	Gate string `protobuf:"bytes,6,opt,name=gate,proto3" json:"gate,omitempty"`
+	// Why a gate that allows no blind spot fails. Empty if there is none.
+	UncheckedGate string `protobuf:"bytes,7,opt,name=unchecked_gate,json=uncheckedGate,proto3" json:"unchecked_gate,omitempty"`
+	// How many deviations have `fails`.
+	Failing uint32 `protobuf:"varint,8,opt,name=failing,proto3" json:"failing,omitempty"`
+	// No step was checked, or the specification or the namespace is unknown.
+	NothingChecked bool `protobuf:"varint,9,opt,name=nothing_checked,json=nothingChecked,proto3" json:"nothing_checked,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *DeviationSummary) Reset() {
+	*x = DeviationSummary{}
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeviationSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeviationSummary) ProtoMessage() {}
+
+func (x *DeviationSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeviationSummary.ProtoReflect.Descriptor instead.
+func (*DeviationSummary) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *DeviationSummary) GetHeadline() string {
+	if x != nil {
+		return x.Headline
+	}
+	return ""
+}
+
+func (x *DeviationSummary) GetBack() uint32 {
+	if x != nil {
+		return x.Back
+	}
+	return 0
+}
+
+func (x *DeviationSummary) GetOpen() uint32 {
+	if x != nil {
+		return x.Open
+	}
+	return 0
+}
+
+func (x *DeviationSummary) GetKnown() uint32 {
+	if x != nil {
+		return x.Known
+	}
+	return 0
+}
+
+func (x *DeviationSummary) GetFixed() uint32 {
+	if x != nil {
+		return x.Fixed
+	}
+	return 0
+}
+
+func (x *DeviationSummary) GetGate() string {
+	if x != nil {
+		return x.Gate
+	}
+	return ""
+}
+
+func (x *DeviationSummary) GetUncheckedGate() string {
+	if x != nil {
+		return x.UncheckedGate
+	}
+	return ""
+}
+
+func (x *DeviationSummary) GetFailing() uint32 {
+	if x != nil {
+		return x.Failing
+	}
+	return 0
+}
+
+func (x *DeviationSummary) GetNothingChecked() bool {
+	if x != nil {
+		return x.NothingChecked
+	}
+	return false
+}
+
+// DeviationInfo is one way in which a system differs from its specification. In
+// ListDeviationsResponse.list it covers all versions, and spec_version is that of its last occurrence.
 type DeviationInfo struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Spec        string                 `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -5781,13 +6374,39 @@ type DeviationInfo struct {
 	// When the cluster stored the newest step or consequence. The first and the last occurrence are
 	// chosen by event time, so this may be later than last_time.
 	LastStoredTime *timestamppb.Timestamp `protobuf:"bytes,232,opt,name=last_stored_time,json=lastStoredTime,proto3" json:"last_stored_time,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Ten hexadecimal digits. They follow from the specification's name and from what deviates, so
+	// they are the same in every version, namespace and cluster.
+	Id string `protobuf:"bytes,900,opt,name=id,proto3" json:"id,omitempty"`
+	// "step": the specification does not allow the transition, or see conformance;
+	// "rule_broken" and "rule_overdue": see rule; "timeout": instances stayed in instance_state for too long;
+	// "lost": held steps with the action of the transition could not be applied, see loss_reason;
+	// "unlisted": the steps for which a shard had no room.
+	Kind string `protobuf:"bytes,901,opt,name=kind,proto3" json:"kind,omitempty"`
+	// What deviates, in a few words.
+	Title string `protobuf:"bytes,902,opt,name=title,proto3" json:"title,omitempty"`
+	// "open", "known", "fixed", or "back": it has happened again after it was fixed.
+	State string `protobuf:"bytes,903,opt,name=state,proto3" json:"state,omitempty"`
+	// Unset if there was no decision.
+	Triage *Triage `protobuf:"bytes,904,opt,name=triage,proto3" json:"triage,omitempty"`
+	// It is open or back, and the on_error of its specification does not accept it.
+	Fails bool `protobuf:"varint,905,opt,name=fails,proto3" json:"fails,omitempty"`
+	// How often the cluster received it in each of ListDeviationsResponse.periods; empty if never.
+	Course []int64 `protobuf:"varint,906,rep,packed,name=course,proto3" json:"course,omitempty"`
+	// An expression that selects its instances among those of the specification. For a step it
+	// selects more; occurrences has the exact ones.
+	Where         string        `protobuf:"bytes,907,opt,name=where,proto3" json:"where,omitempty"`
+	Rule          string        `protobuf:"bytes,908,opt,name=rule,proto3" json:"rule,omitempty"`
+	InstanceState string        `protobuf:"bytes,909,opt,name=instance_state,json=instanceState,proto3" json:"instance_state,omitempty"`
+	LossReason    v1.LossReason `protobuf:"varint,910,opt,name=loss_reason,json=lossReason,proto3,enum=spex.types.v1.LossReason" json:"loss_reason,omitempty"`
+	// Findings that a late step has withdrawn. The field count leaves them out.
+	Withdrawn     uint64 `protobuf:"varint,911,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeviationInfo) Reset() {
 	*x = DeviationInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +6418,7 @@ func (x *DeviationInfo) String() string {
 func (*DeviationInfo) ProtoMessage() {}
 
 func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[56]
+	mi := &file_spex_v1_spex_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +6431,7 @@ func (x *DeviationInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationInfo.ProtoReflect.Descriptor instead.
 func (*DeviationInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{56}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DeviationInfo) GetSpec() string {
@@ -5983,6 +6602,90 @@ func (x *DeviationInfo) GetLastStoredTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *DeviationInfo) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DeviationInfo) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *DeviationInfo) GetTitle() string {
+	if x != nil {
+		return x.Title
+	}
+	return ""
+}
+
+func (x *DeviationInfo) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *DeviationInfo) GetTriage() *Triage {
+	if x != nil {
+		return x.Triage
+	}
+	return nil
+}
+
+func (x *DeviationInfo) GetFails() bool {
+	if x != nil {
+		return x.Fails
+	}
+	return false
+}
+
+func (x *DeviationInfo) GetCourse() []int64 {
+	if x != nil {
+		return x.Course
+	}
+	return nil
+}
+
+func (x *DeviationInfo) GetWhere() string {
+	if x != nil {
+		return x.Where
+	}
+	return ""
+}
+
+func (x *DeviationInfo) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *DeviationInfo) GetInstanceState() string {
+	if x != nil {
+		return x.InstanceState
+	}
+	return ""
+}
+
+func (x *DeviationInfo) GetLossReason() v1.LossReason {
+	if x != nil {
+		return x.LossReason
+	}
+	return v1.LossReason(0)
+}
+
+func (x *DeviationInfo) GetWithdrawn() uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
 // Rejection is the record of a review that found a deviation wrong.
 type Rejection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -5997,7 +6700,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6009,7 +6712,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[57]
+	mi := &file_spex_v1_spex_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6022,7 +6725,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{57}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Rejection) GetOwner() string {
@@ -6078,7 +6781,7 @@ type AcceptDeviationsRequest struct {
 
 func (x *AcceptDeviationsRequest) Reset() {
 	*x = AcceptDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6090,7 +6793,7 @@ func (x *AcceptDeviationsRequest) String() string {
 func (*AcceptDeviationsRequest) ProtoMessage() {}
 
 func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[58]
+	mi := &file_spex_v1_spex_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6103,7 +6806,7 @@ func (x *AcceptDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{58}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *AcceptDeviationsRequest) GetNamespace() string {
@@ -6183,7 +6886,7 @@ type ModelGrade struct {
 
 func (x *ModelGrade) Reset() {
 	*x = ModelGrade{}
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6195,7 +6898,7 @@ func (x *ModelGrade) String() string {
 func (*ModelGrade) ProtoMessage() {}
 
 func (x *ModelGrade) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[59]
+	mi := &file_spex_v1_spex_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6208,7 +6911,7 @@ func (x *ModelGrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelGrade.ProtoReflect.Descriptor instead.
 func (*ModelGrade) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{59}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ModelGrade) GetEquivalent() bool {
@@ -6259,7 +6962,7 @@ type AcceptDeviationsResponse struct {
 
 func (x *AcceptDeviationsResponse) Reset() {
 	*x = AcceptDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6271,7 +6974,7 @@ func (x *AcceptDeviationsResponse) String() string {
 func (*AcceptDeviationsResponse) ProtoMessage() {}
 
 func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[60]
+	mi := &file_spex_v1_spex_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6284,7 +6987,7 @@ func (x *AcceptDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{60}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *AcceptDeviationsResponse) GetModel() *ModelInfo {
@@ -6368,7 +7071,7 @@ type RejectDeviationsRequest struct {
 
 func (x *RejectDeviationsRequest) Reset() {
 	*x = RejectDeviationsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6380,7 +7083,7 @@ func (x *RejectDeviationsRequest) String() string {
 func (*RejectDeviationsRequest) ProtoMessage() {}
 
 func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[61]
+	mi := &file_spex_v1_spex_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6393,7 +7096,7 @@ func (x *RejectDeviationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsRequest.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{61}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RejectDeviationsRequest) GetNamespace() string {
@@ -6450,7 +7153,7 @@ type RejectDeviationsResponse struct {
 
 func (x *RejectDeviationsResponse) Reset() {
 	*x = RejectDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6462,7 +7165,7 @@ func (x *RejectDeviationsResponse) String() string {
 func (*RejectDeviationsResponse) ProtoMessage() {}
 
 func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[62]
+	mi := &file_spex_v1_spex_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6475,7 +7178,7 @@ func (x *RejectDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*RejectDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{62}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RejectDeviationsResponse) GetModel() *ModelInfo {
@@ -6513,7 +7216,7 @@ type ListModelHistoryRequest struct {
 
 func (x *ListModelHistoryRequest) Reset() {
 	*x = ListModelHistoryRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6525,7 +7228,7 @@ func (x *ListModelHistoryRequest) String() string {
 func (*ListModelHistoryRequest) ProtoMessage() {}
 
 func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[63]
+	mi := &file_spex_v1_spex_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6538,7 +7241,7 @@ func (x *ListModelHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{63}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListModelHistoryRequest) GetNamespace() string {
@@ -6596,7 +7299,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6608,7 +7311,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[64]
+	mi := &file_spex_v1_spex_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6621,7 +7324,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{64}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -6721,7 +7424,7 @@ type ListModelHistoryResponse struct {
 
 func (x *ListModelHistoryResponse) Reset() {
 	*x = ListModelHistoryResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6733,7 +7436,7 @@ func (x *ListModelHistoryResponse) String() string {
 func (*ListModelHistoryResponse) ProtoMessage() {}
 
 func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[65]
+	mi := &file_spex_v1_spex_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6746,7 +7449,7 @@ func (x *ListModelHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListModelHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListModelHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{65}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListModelHistoryResponse) GetModel() *ModelInfo {
@@ -6788,7 +7491,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6800,7 +7503,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[66]
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6813,7 +7516,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{66}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -6877,7 +7580,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6889,7 +7592,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[67]
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6902,7 +7605,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{67}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GraphState) GetName() string {
@@ -6976,7 +7679,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6988,7 +7691,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[68]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7001,7 +7704,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{68}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -7072,7 +7775,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7084,7 +7787,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[69]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7097,7 +7800,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{69}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -7140,7 +7843,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7152,7 +7855,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[70]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7165,7 +7868,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{70}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -7233,7 +7936,7 @@ func (x *GetGraphResponse) GetShare() float64 {
 
 type ListDeviationsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of the request, then by transition.
+	// Only the steps, for each version, in the order of the request, then by transition. New programs read `list`.
 	Deviations []*DeviationInfo `protobuf:"bytes,1,rep,name=deviations,proto3" json:"deviations,omitempty"`
 	Failures   []*ShardFailure  `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
 	Truncated  bool             `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
@@ -7243,14 +7946,25 @@ type ListDeviationsResponse struct {
 	OnlyOverflow bool `protobuf:"varint,231,opt,name=only_overflow,json=onlyOverflow,proto3" json:"only_overflow,omitempty"`
 	// The rules of the versions that instances have used, also those without findings, by specification, version and name. Empty
 	// if the request names a transition.
-	Rules         []*RuleInfo `protobuf:"bytes,500,rep,name=rules,proto3" json:"rules,omitempty"`
+	Rules []*RuleInfo `protobuf:"bytes,500,rep,name=rules,proto3" json:"rules,omitempty"`
+	// The deviations of all kinds, in the order of the request.
+	List []*DeviationInfo `protobuf:"bytes,900,rep,name=list,proto3" json:"list,omitempty"`
+	// The limit of the request, or the size of a response, has cut the list.
+	ListTruncated bool `protobuf:"varint,901,opt,name=list_truncated,json=listTruncated,proto3" json:"list_truncated,omitempty"`
+	// Unset by a server of an earlier release, which has no list.
+	Summary *DeviationSummary `protobuf:"bytes,902,opt,name=summary,proto3" json:"summary,omitempty"`
+	// By specification.
+	Checked    []*Checked   `protobuf:"bytes,903,rep,name=checked,proto3" json:"checked,omitempty"`
+	BlindSpots []*BlindSpot `protobuf:"bytes,904,rep,name=blind_spots,json=blindSpots,proto3" json:"blind_spots,omitempty"`
+	// The periods of DeviationInfo.course: they cover the time of the request, or else the last day.
+	Periods       *Periods `protobuf:"bytes,905,opt,name=periods,proto3" json:"periods,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7262,7 +7976,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7275,7 +7989,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -7320,6 +8034,48 @@ func (x *ListDeviationsResponse) GetRules() []*RuleInfo {
 	return nil
 }
 
+func (x *ListDeviationsResponse) GetList() []*DeviationInfo {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *ListDeviationsResponse) GetListTruncated() bool {
+	if x != nil {
+		return x.ListTruncated
+	}
+	return false
+}
+
+func (x *ListDeviationsResponse) GetSummary() *DeviationSummary {
+	if x != nil {
+		return x.Summary
+	}
+	return nil
+}
+
+func (x *ListDeviationsResponse) GetChecked() []*Checked {
+	if x != nil {
+		return x.Checked
+	}
+	return nil
+}
+
+func (x *ListDeviationsResponse) GetBlindSpots() []*BlindSpot {
+	if x != nil {
+		return x.BlindSpots
+	}
+	return nil
+}
+
+func (x *ListDeviationsResponse) GetPeriods() *Periods {
+	if x != nil {
+		return x.Periods
+	}
+	return nil
+}
+
 // RuleInfo is a rule with what it found.
 type RuleInfo struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -7336,7 +8092,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7348,7 +8104,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7361,7 +8117,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -7411,7 +8167,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7423,7 +8179,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7436,7 +8192,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -7476,7 +8232,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7488,7 +8244,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7501,7 +8257,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -7556,7 +8312,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7568,7 +8324,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7581,7 +8337,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -7629,7 +8385,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7641,7 +8397,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7654,7 +8410,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -7816,7 +8572,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7828,7 +8584,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7841,7 +8597,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -7950,7 +8706,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7962,7 +8718,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7975,7 +8731,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -8075,7 +8831,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8087,7 +8843,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8100,7 +8856,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -8211,7 +8967,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8223,7 +8979,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8236,7 +8992,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -8284,7 +9040,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8296,7 +9052,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8309,7 +9065,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -8348,7 +9104,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8360,7 +9116,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8373,7 +9129,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 type GetVersionResponse struct {
@@ -8391,7 +9147,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8403,7 +9159,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8416,7 +9172,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -8476,7 +9232,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8488,7 +9244,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8501,7 +9257,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -8547,7 +9303,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8559,7 +9315,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8572,7 +9328,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 type GetSettingsResponse struct {
@@ -8586,7 +9342,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8598,7 +9354,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8611,7 +9367,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -8643,7 +9399,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8655,7 +9411,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8668,7 +9424,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -8719,7 +9475,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8731,7 +9487,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8744,7 +9500,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -8788,7 +9544,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8800,7 +9556,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8813,7 +9569,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -8879,7 +9635,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8891,7 +9647,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8904,7 +9660,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -8943,7 +9699,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8955,7 +9711,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8968,7 +9724,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 type GetPlanResponse struct {
@@ -8995,7 +9751,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9007,7 +9763,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9020,7 +9776,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -9090,7 +9846,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9102,7 +9858,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9115,7 +9871,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -9145,7 +9901,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9157,7 +9913,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9170,7 +9926,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -9214,7 +9970,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9226,7 +9982,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9239,7 +9995,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -9274,7 +10030,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9286,7 +10042,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9299,7 +10055,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -9328,7 +10084,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9340,7 +10096,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9353,7 +10109,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -9381,7 +10137,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9393,7 +10149,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9406,7 +10162,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -9431,7 +10187,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9443,7 +10199,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9456,7 +10212,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 type FinishUpgradeResponse struct {
@@ -9470,7 +10226,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9482,7 +10238,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9495,7 +10251,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -9522,7 +10278,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9534,7 +10290,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9547,7 +10303,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -9566,7 +10322,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9578,7 +10334,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9591,7 +10347,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -9616,7 +10372,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9628,7 +10384,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9641,7 +10397,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -10147,7 +10903,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\"c\n" +
 	"\x12LearnModelResponse\x12(\n" +
 	"\x05model\x18\x01 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12#\n" +
-	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\x80\x03\n" +
+	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\xf4\x04\n" +
 	"\x15ListDeviationsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x126\n" +
@@ -10162,14 +10918,70 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"unreviewed\x12.\n" +
 	"\x05order\x18\xd5\x01 \x01(\x0e2\x17.spex.v1.DeviationOrderR\x05order\x12!\n" +
 	"\voccurrences\x18\xd6\x01 \x01(\rR\voccurrences\x12\x13\n" +
-	"\x04rule\x18\xf4\x03 \x01(\tR\x04rule\"\xa6\x01\n" +
+	"\x04rule\x18\xf4\x03 \x01(\tR\x04rule\x12\x1c\n" +
+	"\tonly_list\x18\x84\a \x01(\bR\bonlyList\x12\x11\n" +
+	"\x03ids\x18\x85\a \x03(\tR\x03ids\x12\x17\n" +
+	"\x06states\x18\x86\a \x03(\tR\x06states\x12\x15\n" +
+	"\x05kinds\x18\x87\a \x03(\tR\x05kinds\x121\n" +
+	"\x05since\x18\x88\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x121\n" +
+	"\x05until\x18\x89\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12+\n" +
+	"\aperiods\x18\x8a\a \x01(\v2\x10.spex.v1.PeriodsR\aperiods\"\xe8\x01\n" +
 	"\n" +
 	"Occurrence\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12:\n" +
 	"\n" +
-	"event_time\x18\xe6\x01 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\"\xe6\b\n" +
+	"event_time\x18\xe6\x01 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12!\n" +
+	"\vexplanation\x18\x84\a \x01(\tR\vexplanation\x12\x1d\n" +
+	"\twithdrawn\x18\x85\a \x01(\bR\twithdrawn\"\x84\x01\n" +
+	"\aPeriods\x120\n" +
+	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x121\n" +
+	"\x06length\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06length\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\"\xe7\x01\n" +
+	"\x06Triage\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x12\n" +
+	"\x04note\x18\x03 \x01(\tR\x04note\x12\x1c\n" +
+	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12.\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x120\n" +
+	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1d\n" +
+	"\n" +
+	"by_version\x18\a \x01(\x04R\tbyVersion\"\xd9\x02\n" +
+	"\aChecked\x12\x12\n" +
+	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
+	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12\x14\n" +
+	"\x05steps\x18\x03 \x01(\x04R\x05steps\x12\x1c\n" +
+	"\tinstances\x18\x04 \x01(\x04R\tinstances\x12@\n" +
+	"\x0elast_step_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\flastStepTime\x127\n" +
+	"\aoverdue\x18\x06 \x03(\v2\x1d.spex.v1.Checked.OverdueEntryR\aoverdue\x12\x18\n" +
+	"\apending\x18\a \x01(\x04R\apending\x12\x12\n" +
+	"\x04held\x18\b \x01(\x04R\x04held\x1a:\n" +
+	"\fOverdueEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x87\x02\n" +
+	"\tBlindSpot\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
+	"\x04rule\x18\x03 \x01(\tR\x04rule\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x14\n" +
+	"\x05count\x18\x05 \x01(\x04R\x05count\x12\x14\n" +
+	"\x05total\x18\x06 \x01(\x04R\x05total\x12-\n" +
+	"\aexample\x18\a \x01(\v2\x13.spex.v1.OccurrenceR\aexample\x12\x16\n" +
+	"\x06action\x18\b \x01(\tR\x06action\x12!\n" +
+	"\fspec_version\x18\t \x01(\x04R\vspecVersion\x12\x14\n" +
+	"\x05where\x18\n" +
+	" \x01(\tR\x05where\"\x80\x02\n" +
+	"\x10DeviationSummary\x12\x1a\n" +
+	"\bheadline\x18\x01 \x01(\tR\bheadline\x12\x12\n" +
+	"\x04back\x18\x02 \x01(\rR\x04back\x12\x12\n" +
+	"\x04open\x18\x03 \x01(\rR\x04open\x12\x14\n" +
+	"\x05known\x18\x04 \x01(\rR\x05known\x12\x14\n" +
+	"\x05fixed\x18\x05 \x01(\rR\x05fixed\x12\x12\n" +
+	"\x04gate\x18\x06 \x01(\tR\x04gate\x12%\n" +
+	"\x0eunchecked_gate\x18\a \x01(\tR\runcheckedGate\x12\x18\n" +
+	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
+	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xc4\v\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -10198,7 +11010,20 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0flast_event_time\x18\xd6\x01 \x01(\v2\x1a.google.protobuf.TimestampR\rlastEventTime\x12!\n" +
 	"\vconformance\x18\xe6\x01 \x01(\tR\vconformance\x12@\n" +
 	"\fconsequences\x18\xe7\x01 \x01(\v2\x1b.spex.types.v1.ConsequencesR\fconsequences\x12E\n" +
-	"\x10last_stored_time\x18\xe8\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x0elastStoredTime\"\x87\x01\n" +
+	"\x10last_stored_time\x18\xe8\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x0elastStoredTime\x12\x0f\n" +
+	"\x02id\x18\x84\a \x01(\tR\x02id\x12\x13\n" +
+	"\x04kind\x18\x85\a \x01(\tR\x04kind\x12\x15\n" +
+	"\x05title\x18\x86\a \x01(\tR\x05title\x12\x15\n" +
+	"\x05state\x18\x87\a \x01(\tR\x05state\x12(\n" +
+	"\x06triage\x18\x88\a \x01(\v2\x0f.spex.v1.TriageR\x06triage\x12\x15\n" +
+	"\x05fails\x18\x89\a \x01(\bR\x05fails\x12\x17\n" +
+	"\x06course\x18\x8a\a \x03(\x03R\x06course\x12\x15\n" +
+	"\x05where\x18\x8b\a \x01(\tR\x05where\x12\x13\n" +
+	"\x04rule\x18\x8c\a \x01(\tR\x04rule\x12&\n" +
+	"\x0einstance_state\x18\x8d\a \x01(\tR\rinstanceState\x12;\n" +
+	"\vloss_reason\x18\x8e\a \x01(\x0e2\x19.spex.types.v1.LossReasonR\n" +
+	"lossReason\x12\x1d\n" +
+	"\twithdrawn\x18\x8f\a \x01(\x04R\twithdrawn\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
@@ -10309,7 +11134,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05lines\x18\x06 \x03(\v2\x12.spex.v1.GraphLineR\x05lines\x12\x14\n" +
 	"\x05total\x18\a \x01(\rR\x05total\x12\x14\n" +
 	"\x05shown\x18\b \x01(\rR\x05shown\x12\x14\n" +
-	"\x05share\x18\t \x01(\x01R\x05share\"\xaa\x02\n" +
+	"\x05share\x18\t \x01(\x01R\x05share\"\xc5\x04\n" +
 	"\x16ListDeviationsResponse\x126\n" +
 	"\n" +
 	"deviations\x18\x01 \x03(\v2\x16.spex.v1.DeviationInfoR\n" +
@@ -10318,7 +11143,14 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x127\n" +
 	"\boverflow\x18\xe6\x01 \x03(\v2\x1a.spex.v1.DeviationOverflowR\boverflow\x12$\n" +
 	"\ronly_overflow\x18\xe7\x01 \x01(\bR\fonlyOverflow\x12(\n" +
-	"\x05rules\x18\xf4\x03 \x03(\v2\x11.spex.v1.RuleInfoR\x05rules\"\xd8\x01\n" +
+	"\x05rules\x18\xf4\x03 \x03(\v2\x11.spex.v1.RuleInfoR\x05rules\x12+\n" +
+	"\x04list\x18\x84\a \x03(\v2\x16.spex.v1.DeviationInfoR\x04list\x12&\n" +
+	"\x0elist_truncated\x18\x85\a \x01(\bR\rlistTruncated\x124\n" +
+	"\asummary\x18\x86\a \x01(\v2\x19.spex.v1.DeviationSummaryR\asummary\x12+\n" +
+	"\achecked\x18\x87\a \x03(\v2\x10.spex.v1.CheckedR\achecked\x124\n" +
+	"\vblind_spots\x18\x88\a \x03(\v2\x12.spex.v1.BlindSpotR\n" +
+	"blindSpots\x12+\n" +
+	"\aperiods\x18\x89\a \x01(\v2\x10.spex.v1.PeriodsR\aperiods\"\xd8\x01\n" +
 	"\bRuleInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12'\n" +
@@ -10532,10 +11364,11 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"ImportMode\x12\x1b\n" +
 	"\x17IMPORT_MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11IMPORT_MODE_MERGE\x10\x01\x12\x17\n" +
-	"\x13IMPORT_MODE_REPLACE\x10\x02*M\n" +
+	"\x13IMPORT_MODE_REPLACE\x10\x02*h\n" +
 	"\x0eDeviationOrder\x12\x1f\n" +
 	"\x1bDEVIATION_ORDER_UNSPECIFIED\x10\x00\x12\x1a\n" +
-	"\x16DEVIATION_ORDER_NEWEST\x10\x01*W\n" +
+	"\x16DEVIATION_ORDER_NEWEST\x10\x01\x12\x19\n" +
+	"\x15DEVIATION_ORDER_WORST\x10\x02*W\n" +
 	"\tGraphView\x12\x1a\n" +
 	"\x16GRAPH_VIEW_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fGRAPH_VIEW_MAIN\x10\x01\x12\x19\n" +
@@ -10619,7 +11452,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 112)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 118)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -10687,116 +11520,122 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*LearnModelResponse)(nil),           // 63: spex.v1.LearnModelResponse
 	(*ListDeviationsRequest)(nil),        // 64: spex.v1.ListDeviationsRequest
 	(*Occurrence)(nil),                   // 65: spex.v1.Occurrence
-	(*DeviationInfo)(nil),                // 66: spex.v1.DeviationInfo
-	(*Rejection)(nil),                    // 67: spex.v1.Rejection
-	(*AcceptDeviationsRequest)(nil),      // 68: spex.v1.AcceptDeviationsRequest
-	(*ModelGrade)(nil),                   // 69: spex.v1.ModelGrade
-	(*AcceptDeviationsResponse)(nil),     // 70: spex.v1.AcceptDeviationsResponse
-	(*RejectDeviationsRequest)(nil),      // 71: spex.v1.RejectDeviationsRequest
-	(*RejectDeviationsResponse)(nil),     // 72: spex.v1.RejectDeviationsResponse
-	(*ListModelHistoryRequest)(nil),      // 73: spex.v1.ListModelHistoryRequest
-	(*ModelEvent)(nil),                   // 74: spex.v1.ModelEvent
-	(*ListModelHistoryResponse)(nil),     // 75: spex.v1.ListModelHistoryResponse
-	(*GetGraphRequest)(nil),              // 76: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 77: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 78: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 79: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 80: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 81: spex.v1.ListDeviationsResponse
-	(*RuleInfo)(nil),                     // 82: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 83: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 84: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 85: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 86: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 87: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 88: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 89: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 90: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 91: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 92: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 93: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 94: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 95: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 96: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 97: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 98: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 99: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 100: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 101: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 102: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 103: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 104: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 105: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 106: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 107: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 108: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 109: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 110: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 111: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 112: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 113: spex.v1.NotificationTest
-	nil,                                  // 114: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 115: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 116: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 117: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 118: spex.v1.HeldStep.DataEntry
-	nil,                                  // 119: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 120: spex.v1.Instance.MetaEntry
-	nil,                                  // 121: spex.v1.Step.DataEntry
-	(*timestamppb.Timestamp)(nil),        // 122: google.protobuf.Timestamp
-	(*v1.Position)(nil),                  // 123: spex.types.v1.Position
-	(v1.LossReason)(0),                   // 124: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 125: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 126: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 127: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 128: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 129: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 130: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 131: spex.types.v1.StepKind
-	(*v1.ErrorDetail)(nil),               // 132: spex.types.v1.ErrorDetail
-	(v1.ModelMode)(0),                    // 133: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 134: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 135: spex.types.v1.Transition
-	(*v1.JointJudgement)(nil),            // 136: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 137: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 138: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 139: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 140: spex.types.v1.RuleCounts
-	(*durationpb.Duration)(nil),          // 141: google.protobuf.Duration
-	(*v1.Space)(nil),                     // 142: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 143: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 144: spex.types.v1.Notifications
+	(*Periods)(nil),                      // 66: spex.v1.Periods
+	(*Triage)(nil),                       // 67: spex.v1.Triage
+	(*Checked)(nil),                      // 68: spex.v1.Checked
+	(*BlindSpot)(nil),                    // 69: spex.v1.BlindSpot
+	(*DeviationSummary)(nil),             // 70: spex.v1.DeviationSummary
+	(*DeviationInfo)(nil),                // 71: spex.v1.DeviationInfo
+	(*Rejection)(nil),                    // 72: spex.v1.Rejection
+	(*AcceptDeviationsRequest)(nil),      // 73: spex.v1.AcceptDeviationsRequest
+	(*ModelGrade)(nil),                   // 74: spex.v1.ModelGrade
+	(*AcceptDeviationsResponse)(nil),     // 75: spex.v1.AcceptDeviationsResponse
+	(*RejectDeviationsRequest)(nil),      // 76: spex.v1.RejectDeviationsRequest
+	(*RejectDeviationsResponse)(nil),     // 77: spex.v1.RejectDeviationsResponse
+	(*ListModelHistoryRequest)(nil),      // 78: spex.v1.ListModelHistoryRequest
+	(*ModelEvent)(nil),                   // 79: spex.v1.ModelEvent
+	(*ListModelHistoryResponse)(nil),     // 80: spex.v1.ListModelHistoryResponse
+	(*GetGraphRequest)(nil),              // 81: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 82: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 83: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 84: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 85: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 86: spex.v1.ListDeviationsResponse
+	(*RuleInfo)(nil),                     // 87: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 88: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 89: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 90: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 91: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 92: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 93: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 94: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 95: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 96: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 97: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 98: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 99: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 100: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 101: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 102: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 103: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 104: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 105: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 106: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 107: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 108: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 109: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 110: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 111: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 112: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 113: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 114: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 115: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 116: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 117: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 118: spex.v1.NotificationTest
+	nil,                                  // 119: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 120: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 121: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 122: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 123: spex.v1.HeldStep.DataEntry
+	nil,                                  // 124: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 125: spex.v1.Instance.MetaEntry
+	nil,                                  // 126: spex.v1.Step.DataEntry
+	nil,                                  // 127: spex.v1.Checked.OverdueEntry
+	(*timestamppb.Timestamp)(nil),        // 128: google.protobuf.Timestamp
+	(*v1.Position)(nil),                  // 129: spex.types.v1.Position
+	(v1.LossReason)(0),                   // 130: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 131: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 132: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 133: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 134: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 135: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 136: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 137: spex.types.v1.StepKind
+	(*v1.ErrorDetail)(nil),               // 138: spex.types.v1.ErrorDetail
+	(v1.ModelMode)(0),                    // 139: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 140: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 141: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 142: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 143: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 144: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 145: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 146: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 147: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 148: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 149: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 150: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	114, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	122, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	115, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	122, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	116, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	122, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	123, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	117, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	122, // 8: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	122, // 9: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	122, // 10: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	118, // 11: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	122, // 12: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	122, // 13: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	122, // 14: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	124, // 15: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	125, // 16: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	126, // 17: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	127, // 18: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	119, // 19: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	119, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	128, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	120, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	128, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	121, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	128, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	129, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	122, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	128, // 8: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	128, // 9: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	128, // 10: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	123, // 11: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	128, // 12: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	128, // 13: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	128, // 14: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	130, // 15: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	131, // 16: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	132, // 17: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	133, // 18: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	124, // 19: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
 	29,  // 20: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 21: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	128, // 22: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	129, // 23: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	130, // 24: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	131, // 25: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	134, // 22: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	135, // 23: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	136, // 24: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	137, // 25: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
 	13,  // 26: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	16,  // 27: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	132, // 28: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	138, // 28: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	18,  // 29: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	21,  // 30: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 31: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
@@ -10806,30 +11645,30 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	23,  // 35: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	24,  // 36: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 37: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	132, // 38: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	138, // 38: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	19,  // 39: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
 	37,  // 40: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	25,  // 41: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 42: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	120, // 43: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	122, // 44: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	122, // 45: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	122, // 46: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	127, // 47: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	122, // 48: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	122, // 49: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	125, // 43: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	128, // 44: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	128, // 45: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	128, // 46: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	133, // 47: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	128, // 48: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	128, // 49: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
 	28,  // 50: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	123, // 51: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	122, // 52: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	122, // 53: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	122, // 54: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	125, // 55: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	126, // 56: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	127, // 57: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	128, // 58: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	121, // 59: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	129, // 60: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	131, // 61: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	129, // 51: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	128, // 52: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	128, // 53: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	128, // 54: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	131, // 55: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	132, // 56: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	133, // 57: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	134, // 58: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	126, // 59: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	135, // 60: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	137, // 61: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
 	27,  // 62: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
 	10,  // 63: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
 	14,  // 64: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
@@ -10842,196 +11681,213 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	15,  // 71: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
 	0,   // 72: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
 	1,   // 73: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	132, // 74: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	138, // 74: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
 	27,  // 75: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
 	34,  // 76: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
 	10,  // 77: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	122, // 78: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	128, // 78: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
 	34,  // 79: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	133, // 80: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	134, // 81: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	135, // 82: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	135, // 83: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	135, // 84: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	135, // 85: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	139, // 80: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	140, // 81: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	141, // 82: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	141, // 83: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	141, // 84: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	141, // 85: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
 	2,   // 86: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	122, // 87: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	128, // 87: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
 	50,  // 88: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
 	45,  // 89: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	133, // 90: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	139, // 90: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
 	50,  // 91: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
 	34,  // 92: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
 	50,  // 93: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	135, // 94: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	141, // 94: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
 	54,  // 95: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
 	56,  // 96: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
 	34,  // 97: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	122, // 98: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	122, // 99: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	128, // 98: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	128, // 99: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
 	55,  // 100: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
 	55,  // 101: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	122, // 102: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	135, // 103: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	135, // 104: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	128, // 102: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	141, // 103: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	141, // 104: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
 	3,   // 105: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
 	58,  // 106: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	9,   // 107: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
 	50,  // 108: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	135, // 109: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	141, // 109: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	58,  // 110: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	50,  // 111: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	135, // 112: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	141, // 112: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	50,  // 113: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
 	0,   // 114: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	135, // 115: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	141, // 115: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
 	4,   // 116: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	122, // 117: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	122, // 118: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	135, // 119: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	125, // 120: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	122, // 121: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	122, // 122: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	136, // 123: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	67,  // 124: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	127, // 125: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 126: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 127: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	122, // 128: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	122, // 129: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	137, // 130: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	122, // 131: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	122, // 132: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	135, // 133: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	122, // 134: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 135: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	69,  // 136: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	69,  // 137: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	135, // 138: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 139: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	138, // 140: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	122, // 141: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	122, // 142: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	122, // 143: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	135, // 144: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 145: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 146: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 147: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	135, // 148: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 149: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	79,  // 150: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	77,  // 151: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	78,  // 152: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	66,  // 153: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 154: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	84,  // 155: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	82,  // 156: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	139, // 157: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	140, // 158: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	83,  // 159: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	122, // 160: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	129, // 161: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	122, // 162: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	141, // 163: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	142, // 164: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	143, // 165: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 166: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	144, // 167: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	87,  // 168: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	86,  // 169: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	88,  // 170: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	88,  // 171: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	90,  // 172: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	91,  // 173: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	141, // 174: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	94,  // 175: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	94,  // 176: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	141, // 177: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	94,  // 178: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 179: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	141, // 180: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	99,  // 181: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	99,  // 182: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	99,  // 183: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	100, // 184: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	91,  // 185: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 186: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	141, // 187: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	113, // 188: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 189: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 190: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 191: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 192: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 193: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 194: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 195: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 196: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 197: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 198: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 199: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 200: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 201: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 202: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 203: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 204: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 205: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 206: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 207: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 208: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 209: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	68,  // 210: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	71,  // 211: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	73,  // 212: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	76,  // 213: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	85,  // 214: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	92,  // 215: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	95,  // 216: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	97,  // 217: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	101, // 218: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	103, // 219: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	105, // 220: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	107, // 221: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	109, // 222: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	111, // 223: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 224: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 225: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 226: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 227: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 228: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 229: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 230: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 231: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 232: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 233: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 234: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 235: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 236: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 237: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 238: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 239: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 240: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 241: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 242: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 243: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	81,  // 244: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	70,  // 245: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	72,  // 246: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	75,  // 247: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	80,  // 248: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	89,  // 249: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	93,  // 250: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	96,  // 251: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	98,  // 252: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	102, // 253: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	104, // 254: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	106, // 255: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	108, // 256: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	110, // 257: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	112, // 258: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	224, // [224:259] is the sub-list for method output_type
-	189, // [189:224] is the sub-list for method input_type
-	189, // [189:189] is the sub-list for extension type_name
-	189, // [189:189] is the sub-list for extension extendee
-	0,   // [0:189] is the sub-list for field type_name
+	128, // 117: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	128, // 118: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	66,  // 119: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	128, // 120: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	128, // 121: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	128, // 122: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	142, // 123: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	128, // 124: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	128, // 125: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	128, // 126: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	127, // 127: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	65,  // 128: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	141, // 129: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	131, // 130: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	128, // 131: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	128, // 132: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	143, // 133: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	72,  // 134: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	133, // 135: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 136: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 137: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	128, // 138: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	128, // 139: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	144, // 140: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	128, // 141: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	67,  // 142: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	130, // 143: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	128, // 144: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	141, // 145: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	128, // 146: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 147: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 148: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	74,  // 149: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	141, // 150: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 151: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	145, // 152: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	128, // 153: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	128, // 154: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	128, // 155: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	141, // 156: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 157: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	79,  // 158: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 159: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	141, // 160: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 161: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	84,  // 162: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	82,  // 163: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	83,  // 164: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	71,  // 165: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 166: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	89,  // 167: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	87,  // 168: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	71,  // 169: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	70,  // 170: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	68,  // 171: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	69,  // 172: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	66,  // 173: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	146, // 174: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	147, // 175: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	88,  // 176: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	128, // 177: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	135, // 178: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	128, // 179: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	142, // 180: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	148, // 181: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	149, // 182: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 183: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	150, // 184: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	92,  // 185: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	91,  // 186: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	93,  // 187: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	93,  // 188: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	95,  // 189: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	96,  // 190: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	142, // 191: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	99,  // 192: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	99,  // 193: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	142, // 194: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	99,  // 195: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 196: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	142, // 197: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	104, // 198: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	104, // 199: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	104, // 200: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	105, // 201: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	96,  // 202: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 203: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	142, // 204: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	118, // 205: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 206: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 207: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 208: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 209: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 210: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 211: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 212: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 213: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 214: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 215: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 216: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 217: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 218: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 219: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 220: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 221: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 222: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 223: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 224: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 225: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 226: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	73,  // 227: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	76,  // 228: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	78,  // 229: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	81,  // 230: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	90,  // 231: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	97,  // 232: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	100, // 233: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	102, // 234: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	106, // 235: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	108, // 236: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	110, // 237: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	112, // 238: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	114, // 239: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	116, // 240: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 241: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 242: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 243: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 244: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 245: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 246: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 247: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 248: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 249: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 250: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 251: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 252: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 253: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 254: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 255: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 256: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 257: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 258: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 259: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 260: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	86,  // 261: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	75,  // 262: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	77,  // 263: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	80,  // 264: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	85,  // 265: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	94,  // 266: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	98,  // 267: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	101, // 268: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	103, // 269: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	107, // 270: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	109, // 271: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	111, // 272: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	113, // 273: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	115, // 274: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	117, // 275: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	241, // [241:276] is the sub-list for method output_type
+	206, // [206:241] is the sub-list for method input_type
+	206, // [206:206] is the sub-list for extension type_name
+	206, // [206:206] is the sub-list for extension extendee
+	0,   // [0:206] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -11056,17 +11912,17 @@ func file_spex_v1_spex_proto_init() {
 		(*Answer_Delete)(nil),
 	}
 	file_spex_v1_spex_proto_msgTypes[40].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[60].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[78].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[87].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[95].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[65].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[83].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[92].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[100].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   112,
+			NumMessages:   118,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

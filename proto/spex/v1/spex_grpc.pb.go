@@ -13,6 +13,7 @@ package spexv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -781,7 +782,8 @@ type ModelServiceClient interface {
 	SealModel(ctx context.Context, in *SealModelRequest, opts ...grpc.CallOption) (*SealModelResponse, error)
 	// LearnModel lets a model learn again.
 	LearnModel(ctx context.Context, in *LearnModelRequest, opts ...grpc.CallOption) (*LearnModelResponse, error)
-	// ListDeviations returns the distinct deviating transitions of all shards.
+	// ListDeviations returns every way in which the systems of a namespace differ from their
+	// specifications, and what was not checked.
 	ListDeviations(ctx context.Context, in *ListDeviationsRequest, opts ...grpc.CallOption) (*ListDeviationsResponse, error)
 	// AcceptDeviations adds deviating transitions to the model. With them, the model must
 	// be equivalent to its specification. A model that only lacked behaviour before may
@@ -934,7 +936,8 @@ type ModelServiceServer interface {
 	SealModel(context.Context, *SealModelRequest) (*SealModelResponse, error)
 	// LearnModel lets a model learn again.
 	LearnModel(context.Context, *LearnModelRequest) (*LearnModelResponse, error)
-	// ListDeviations returns the distinct deviating transitions of all shards.
+	// ListDeviations returns every way in which the systems of a namespace differ from their
+	// specifications, and what was not checked.
 	ListDeviations(context.Context, *ListDeviationsRequest) (*ListDeviationsResponse, error)
 	// AcceptDeviations adds deviating transitions to the model. With them, the model must
 	// be equivalent to its specification. A model that only lacked behaviour before may

@@ -1,225 +1,216 @@
 package model
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/lts/explain"
-	"github.com/spexio/spex/model"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// MaxDeviations is the largest number of deviations in one answer of the server.
-const MaxDeviations = 10_000
+// shownOccurrences is how many instances of one deviation the command shows.
+const shownOccurrences = 20
 
 // deviationsFlags are the flags of spex deviations.
 type deviationsFlags struct {
-	spec             string
-	limit            int
-	fail, unreviewed bool
-	since            time.Duration
+	spec, since, until                       string
+	states, kinds                            []string
+	limit                                    int
+	fail, failUnchecked, unreviewed, summary bool
 }
 
 // NewDeviationsCommand returns the command spex deviations.
 func NewDeviationsCommand(a *cli.App) *cobra.Command {
 	var f deviationsFlags
 	cmd := &cobra.Command{
-		Use:   "deviations",
-		Short: "List the steps that are forbidden or new, and the rules that were violated",
-		Long: `List the distinct steps whose conformance is not ok. For each step the list has how
-often it was taken, the first and the last instance that took it, by event time, and why
-it is listed. Forbidden steps that are consequences of one are shown under it.
+		Use:   "deviations [DEVIATION]",
+		Short: "List what is wrong, and what was not checked",
+		Long: `List every way in which your systems differ from their specifications, the worst first:
+forbidden, unclear and new steps, broken rules, missed deadlines, timeouts and lost steps.
+What was not checked stands below. With the id of a DEVIATION, show it with its course over
+time and its newest instances.
 
-  forbidden  the specification does not allow the step
-  unclear    the model is not enough to tell whether the step is allowed
-  new        the specification allows the step, and it was seen for the first time
+  back   it has happened again after it was fixed
+  open   nobody has decided on it
+  known  somebody answers for it, and it may go on
+  fixed  it was marked so, rejected in a review, or the newest version allows it
 
-To list the instances: spex instance list --where 'conformance == "forbidden"'
+'spex deviations mark' sets the state.
 
-Rules follow if they were violated (broken by a step, or overdue) or could not be checked,
-each with its last finding. Withdrawn findings do not count. Reviews and --limit do not
-apply to rules.
-
-The list shows the version of the specification if a step is about an older one: an
-instance keeps the version that it began with.
-
-'spex model accept' adds a step to the model, which removes it from this list. 'spex
-model reject' adds a note, which the list then shows.
-
---fail-on-deviation fails for forbidden and unclear steps, unless a review has rejected
-them and they have not happened since. That includes steps that the cluster has only
-counted, because there were too many distinct ones; a warning has their number. It
-also fails for a violated rule, and never for an unchecked one.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if f.limit < 1 || f.limit > MaxDeviations {
-				return cli.Usagef("--limit must be from 1 to %d", MaxDeviations)
+--fail-on-deviation fails for a deviation that is open or back, unless the on_error of its
+specification accepts it. It also fails if nothing was checked. --fail-on-unchecked fails
+for anything that was not checked. --state, --unreviewed and --limit change neither.`,
+		Example: `  spex deviations
+  spex deviations --state open,back --kind rule_broken --since 24h
+  spex deviations --spec order --fail-on-deviation --fail-on-unchecked
+  spex deviations 3f2a91c07e`,
+		Args: cli.RangeArgs(0, "DEVIATION"),
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			req, err := f.request(ids, a)
+			if err != nil {
+				return err
 			}
-			return a.WithClient(cmd.Context(), func(c *client.Client) error {
-				return listDeviations(cmd.Context(), a, c, f)
-			})
+			return a.WithClient(cmd.Context(), func(c *client.Client) error { return f.list(cmd.Context(), a, c, req) })
 		},
 	}
-	cmd.Flags().StringVar(&f.spec, "spec", "", "only deviations of this specification")
-	cmd.Flags().Var((*cli.Duration)(&f.since), "since", "only steps that the cluster received within this time, for example 24h or 7d; the counts still cover all time")
-	cmd.Flags().IntVar(&f.limit, "limit", 1000, "read at most this many, the most frequent first; --since and --unreviewed select from these")
-	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 for violated rules, and for forbidden or unclear steps that no later review has rejected")
-	cmd.Flags().BoolVar(&f.unreviewed, "unreviewed", false, "only deviations without a rejection")
+	flags := cmd.Flags()
+	flags.StringVar(&f.spec, "spec", "", "only deviations of this specification")
+	flags.StringSliceVar(&f.states, "state", nil, "only these `states`: back, open, known, fixed")
+	flags.StringSliceVar(&f.kinds, "kind", nil, "only these `kinds`: step, rule_broken, rule_overdue, timeout, lost, unlisted")
+	flags.StringVar(&f.since, "since", "", "only what the cluster received from this `time` on: 24h, 7d, 2026-12-01 or 2026-12-01T18:00:00Z; the counts still cover all time")
+	flags.StringVar(&f.until, "until", "", "only what the cluster received up to this `time`")
+	flags.IntVar(&f.limit, "limit", api.DefaultDeviations, "list at most this many; those that fail a gate stay")
+	flags.BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 for a deviation that is open or back, or if nothing was checked")
+	flags.BoolVar(&f.failUnchecked, "fail-on-unchecked", false, "exit with status 1 if anything was not checked")
+	flags.BoolVar(&f.unreviewed, "unreviewed", false, "the same as --state open,back")
+	flags.BoolVar(&f.summary, "summary", false, "with -o json: print an object that also has what was checked, and what was not")
+	for name, words := range map[string][]string{"state": triage.States(), "kind": triage.Kinds()} {
+		_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)) // the flags exist
+	}
+	cmd.AddCommand(newMarkCommand(a))
 	return cmd
 }
 
-func listDeviations(ctx context.Context, a *cli.App, c *client.Client, f deviationsFlags) error {
-	read := f.limit
-	if f.fail {
-		read = MaxDeviations // --fail-on-deviation must not miss the rare steps beyond --limit
+func (f deviationsFlags) request(ids []string, a *cli.App) (req *spexv1.ListDeviationsRequest, err error) {
+	if f.limit < 1 || f.limit > api.MaxDeviations {
+		return nil, cli.Usagef("--limit must be from 1 to %d", api.MaxDeviations)
 	}
-	resp, err := c.Deviations(ctx, f.spec, read)
+	req = &spexv1.ListDeviationsRequest{Spec: f.spec, Ids: ids, States: f.states, Kinds: f.kinds, Limit: uint32(f.limit), Unreviewed: f.unreviewed}
+	if len(ids) > 0 {
+		req.Occurrences = shownOccurrences
+	}
+	if a.Options.Output != cli.OutputJSON { // programs rely on the order by count
+		req.Order = spexv1.DeviationOrder_DEVIATION_ORDER_WORST
+	}
+	if req.Since, err = parsePast(f.since, a.Now(), 0); err != nil {
+		return nil, cli.Usagef("--since: %v", err)
+	}
+	if req.Until, err = parsePast(f.until, a.Now(), 24*time.Hour); err != nil {
+		return nil, cli.Usagef("--until: %v", err)
+	}
+	return req, nil
+}
+
+// parsePast reads a point in time, or the duration since then. A day stands for so long after its beginning. An empty text is nil.
+func parsePast(text string, now time.Time, inDay time.Duration) (*timestamppb.Timestamp, error) {
+	if d, err := time.ParseDuration(text); text == "" || err == nil && d == 0 {
+		return nil, nil
+	}
+	if d, err := cli.ParseDuration(text); err == nil {
+		return timestamppb.New(time.Unix(0, max(now.Add(-d).UnixNano(), int64(time.Second)))), nil
+	}
+	if day, err := time.Parse(time.DateOnly, text); err == nil {
+		return timestamppb.New(day.Add(inDay)), nil
+	}
+	if t, err := time.Parse(time.RFC3339, text); err == nil {
+		return timestamppb.New(t), nil
+	}
+	return nil, fmt.Errorf("%q is neither a duration (36h, 30d), nor a day (2026-12-01), nor a time (2026-12-01T18:00:00Z)", text)
+}
+
+func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client, req *spexv1.ListDeviationsRequest) error {
+	resp, err := view.ListDeviations(ctx, a, c, req)
 	if err != nil {
 		return err
 	}
-	allowByName(ctx, c, resp.GetDeviations())
-	out, overflow := cli.MapSlice(resp.GetDeviations(), deviationToJSON), resp.GetOverflow()
-	cut := resp.GetTruncated() && !resp.GetOnlyOverflow()
-	if f.unreviewed {
-		out = slices.DeleteFunc(out, func(d deviationJSON) bool { return d.Rejection != nil && !(f.fail && d.recurred()) })
+	one := len(req.GetIds()) > 0
+	if one && len(resp.GetList())+len(resp.GetFailures()) == 0 {
+		return cli.AnswerNo("the namespace %q has no deviation %s that these options select: 'spex deviations' lists the ids", a.Namespace(), req.GetIds()[0])
 	}
-	var from time.Time
-	if f.since != 0 {
-		from = a.Now().Add(-f.since)
-		out = takenAfter(out, from)
-		overflow = slices.DeleteFunc(overflow, func(o *spexv1.DeviationOverflow) bool { return o.GetLastStoredTime().AsTime().Before(from) })
+	list := listToJSON(resp)
+	var document any = summaryJSON{view.VerdictToJSON(resp), list}
+	if !f.summary && (one || len(f.states)+len(f.kinds) > 0) {
+		document = list
+	} else if !f.summary {
+		document = withUnchecked(list, resp)
 	}
-	listed, rules := withinLimit(out, f.limit), ruleDeviations(resp.GetRules(), from)
-	all := append(slices.Clip(listed), rules...)
-	if len(all) == 0 {
-		view.WarnUnknownSpec(ctx, a, c, f.spec)
-	}
-	err = a.Emit(all, func(w io.Writer, p cli.Painter) {
-		showVersion := len(all) > 0 && older(all, view.NewestVersions(ctx, c))
-		if len(listed) > 0 || len(overflow)+len(rules) == 0 {
-			drawDeviations(w, p, listed, f.spec == "", showVersion)
-		}
-		if len(rules) > 0 {
-			if len(listed) > 0 {
-				cli.Println(w, "")
-			}
-			drawRuleDeviations(w, p, rules, f.spec == "", showVersion)
+	err = a.Emit(document, func(w io.Writer, p cli.Painter) {
+		if one && len(list) > 0 {
+			drawDeviation(w, p, resp.GetList()[0], resp)
+		} else {
+			view.DrawDeviations(w, p, resp, f.spec == "")
 		}
 	})
 	if err != nil {
 		return err
 	}
-	for _, o := range overflow {
-		a.Warnf("%s version %d has too many distinct deviations to list all. Not listed: %s, %d forbidden and %d unclear, the last at %s", o.GetSpec(), o.GetSpecVersion(),
-			cli.Plural(o.GetSteps(), "step"), o.GetForbiddenSteps(), o.GetUnclearSteps(), cli.ShowSecond(o.GetLastStoredTime().AsTime()))
+	if s := resp.GetSummary(); a.Options.Output == cli.OutputJSON && !f.summary && s.GetNothingChecked() && !f.fail && !f.failUnchecked {
+		a.Warnf("%s", s.GetGate())
 	}
-	if cut || len(out) > f.limit {
-		a.Notef("There may be more deviations: raise --limit, which is %d.", f.limit)
+	if resp.GetListTruncated() {
+		a.Notef("There are more deviations: raise --limit, which is %d.", f.limit)
 	}
 	if failures := resp.GetFailures(); len(failures) > 0 {
 		return &client.PartialError{Failures: failures}
 	}
-	if f.fail {
-		return cmp.Or(noneOpen(out, overflow, cut), noneViolated(rules))
+	return view.Gate(resp.GetSummary(), f.fail, f.failUnchecked)
+}
+
+func newMarkCommand(a *cli.App) *cobra.Command {
+	var req spexv1.MarkDeviationsRequest
+	var until string
+	cmd := &cobra.Command{
+		Use:   "mark STATE DEVIATION...",
+		Short: "Mark deviations as fixed, known or open",
+		Long: `Set the state of deviations. 'spex deviations' shows their ids.
+
+  fixed  it should not happen again. If it does, it is back: it stands first, is notified,
+         and fails a gate
+  known  it may go on. It is still counted, but not notified, and fails no gate. This needs
+         --owner and --note
+  open   take a decision back
+
+It needs the role owner, and 'spex changes' shows who did it.`,
+		Example: `  spex deviations mark fixed 3f2a91c07e --note 'release 4.2'
+  spex deviations mark known 3f2a91c07e --owner payments --note 'ticket 4711' --until 30d`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return cli.Usagef("give a STATE (fixed, known or open) and the id of at least one DEVIATION")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req.State, req.Ids = args[0], args[1:]
+			if until != "" {
+				end, err := parseExpiry(until, a.Now())
+				if err != nil {
+					return cli.Usagef("--until: %v", err)
+				}
+				req.Until = timestamppb.New(end)
+			}
+			if err := api.CheckMark(&req); err != nil {
+				return cli.Usagef("%v", api.ErrorOf(err).Message)
+			}
+			return a.WithClient(cmd.Context(), func(c *client.Client) error {
+				resp, err := c.MarkDeviations(cmd.Context(), &req)
+				if err != nil {
+					return err
+				}
+				return a.Emit(markedJSON{resp.GetChanged(), cli.MapSlice(resp.GetDeviations(), deviationToJSON)}, func(w io.Writer, _ cli.Painter) {
+					for _, d := range resp.GetDeviations() {
+						cli.Printf(w, "%s is %s: %s\n", d.GetId(), d.GetState(), view.DeviationTitle(d))
+					}
+				})
+			})
+		},
 	}
-	return nil
+	cmd.Flags().StringVar(&req.Owner, "owner", "", "the person or team that answers for it")
+	cmd.Flags().StringVar(&req.Note, "note", "", "why, for those who read the list")
+	cmd.Flags().StringVar(&until, "until", "", "when a known deviation is open again: a duration, a day or a time (default: never)")
+	return cmd
 }
 
-// withinLimit returns up to limit deviations in their order. It leaves out settled ones first, so that the list
-// shows why --fail-on-deviation fails.
-func withinLimit(deviations []deviationJSON, limit int) []deviationJSON {
-	list, spare := []deviationJSON{}, limit-len(unsettled(deviations))
-	for _, d := range deviations {
-		if d.settled() {
-			spare--
-		}
-		if len(list) < limit && (spare >= 0 || !d.settled()) {
-			list = append(list, d)
-		}
-	}
-	return list
-}
-
-func unsettled(deviations []deviationJSON) []deviationJSON {
-	return slices.DeleteFunc(slices.Clone(deviations), deviationJSON.settled)
-}
-
-// noneOpen returns an error if there are open deviations, or if there may be some among those that the
-// server left out of its response.
-func noneOpen(deviations []deviationJSON, overflow []*spexv1.DeviationOverflow, cut bool) error {
-	var unlisted uint64
-	for _, o := range overflow {
-		unlisted += o.GetForbiddenSteps() + o.GetUnclearSteps()
-	}
-	switch open := unsettled(deviations); {
-	case slices.ContainsFunc(open, deviationJSON.recurred):
-		return cli.AnswerNo("%s; a step has happened again after its review: once that is fixed, reject it with a new reason, or give --since", cli.Plural(len(open), "distinct deviation"))
-	case len(open) > 0:
-		return cli.AnswerNo("%s", cli.Plural(len(open), "distinct deviation"))
-	case unlisted > 0:
-		return cli.AnswerNo("%s not listed: once the cause is fixed, give --since", cli.Plural(unlisted, "forbidden or unclear step"))
-	case cut:
-		return cli.AnswerNo("there are too many distinct deviations for one response, and the command cannot check all of them: check one specification at a time with --spec")
-	}
-	return nil
-}
-
-// takenAfter returns the deviations whose latest step the cluster received at t or later.
-func takenAfter(deviations []deviationJSON, t time.Time) []deviationJSON {
-	return slices.DeleteFunc(deviations, func(d deviationJSON) bool { return d.LastStoredTime.Time().Before(t) })
-}
-
-// older reports whether any deviation is about a version of its specification that is not the newest one.
-// The map newest has the newest version of each specification. A deviation also counts if its specification
-// is missing there.
-func older(deviations []deviationJSON, newest map[string]uint64) bool {
-	return slices.ContainsFunc(deviations, func(d deviationJSON) bool { return d.SpecVersion != newest[d.Spec] })
-}
-
-// allowByName supplies a fact that the oldest servers leave open for a model with gaps: whether the
-// specification has exactly this transition. No other server calls a deviation with this reason unclear.
-func allowByName(ctx context.Context, c *client.Client, deviations []*spexv1.DeviationInfo) {
-	ctx, cancel := context.WithTimeout(ctx, view.SpecLookup)
-	defer cancel()
-	type specVersion struct {
-		spec    string
-		version uint64
-	}
-	known := map[specVersion][]*typesv1.Transition{}
-	for _, d := range deviations {
-		if d.Conformance != client.ConformanceUnclear || d.Reason != model.ReasonBaselineNotEquivalent || d.Grade != string(explain.CoverageGap) {
-			continue
-		}
-		v := specVersion{spec: d.Spec, version: d.SpecVersion}
-		if _, asked := known[v]; !asked {
-			s, _, _ := c.GetSpecification(ctx, v.spec, v.version) // without it the deviation stays unclear
-			known[v] = s.GetTransitions()
-		}
-		if slices.ContainsFunc(known[v], func(t *typesv1.Transition) bool {
-			return view.TransitionToJSON(t) == view.TransitionToJSON(d.Transition)
-		}) {
-			d.Allowed, d.Conformance = true, conformance.Of(conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: true})
-		}
-	}
-}
-
-// settled reports whether a deviation needs no attention: the specification allows it, or a review has
-// rejected it and it has not happened since.
-func (d deviationJSON) settled() bool {
-	return d.Conformance == client.ConformanceNew || d.Rejection != nil && !d.recurred()
-}
-
-// recurred reports whether the cluster has stored a step of the deviation after a review rejected it.
-func (d deviationJSON) recurred() bool {
-	return d.Rejection != nil && d.LastStoredTime.Time().After(d.Rejection.Time.Time())
+// markedJSON is the document of `spex deviations mark`.
+type markedJSON struct {
+	Changed    bool            `json:"changed"`    // false if all had this state already
+	Deviations []deviationJSON `json:"deviations"` // in their new state
 }

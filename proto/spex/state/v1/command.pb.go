@@ -10,12 +10,14 @@
 package statev1
 
 import (
-	v1 "github.com/spexio/spex/proto/spex/types/v1"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+
+	v1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 const (
@@ -202,7 +204,7 @@ func (x Observation_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Observation_Mode.Descriptor instead.
 func (Observation_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10, 0}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12, 0}
 }
 
 // Entry is the data of one Raft log entry: a batch of commands.
@@ -331,6 +333,7 @@ type Command struct {
 	//	*Command_BeginSplit
 	//	*Command_FinishSplit
 	//	*Command_BeginMigration
+	//	*Command_MarkDeviations
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -864,6 +867,15 @@ func (x *Command) GetBeginMigration() *SpecKey {
 	return nil
 }
 
+func (x *Command) GetMarkDeviations() *MarkDeviations {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MarkDeviations); ok {
+			return x.MarkDeviations
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1084,6 +1096,10 @@ type Command_BeginMigration struct {
 	BeginMigration *SpecKey `protobuf:"bytes,521,opt,name=begin_migration,json=beginMigration,proto3,oneof"`
 }
 
+type Command_MarkDeviations struct {
+	MarkDeviations *MarkDeviations `protobuf:"bytes,900,opt,name=mark_deviations,json=markDeviations,proto3,oneof"`
+}
+
 func (*Command_Lead) isCommand_Kind() {}
 
 func (*Command_StageChunk) isCommand_Kind() {}
@@ -1190,6 +1206,179 @@ func (*Command_FinishSplit) isCommand_Kind() {}
 
 func (*Command_BeginMigration) isCommand_Kind() {}
 
+func (*Command_MarkDeviations) isCommand_Kind() {}
+
+// MarkDeviations records decisions about deviations of one namespace. The catalog adds principal and time.
+type MarkDeviations struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Decisions     []*Decision            `protobuf:"bytes,1,rep,name=decisions,proto3" json:"decisions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkDeviations) Reset() {
+	*x = MarkDeviations{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkDeviations) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkDeviations) ProtoMessage() {}
+
+func (x *MarkDeviations) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkDeviations.ProtoReflect.Descriptor instead.
+func (*MarkDeviations) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *MarkDeviations) GetDecisions() []*Decision {
+	if x != nil {
+		return x.Decisions
+	}
+	return nil
+}
+
+// Decision is the newest decision about a deviation. One without an id notes when its specification was last deleted.
+type Decision struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Spec      string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	State     string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	Owner     string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
+	Note      string                 `protobuf:"bytes,6,opt,name=note,proto3" json:"note,omitempty"`
+	Principal string                 `protobuf:"bytes,7,opt,name=principal,proto3" json:"principal,omitempty"`
+	Time      int64                  `protobuf:"varint,8,opt,name=time,proto3" json:"time,omitempty"`
+	Until     int64                  `protobuf:"varint,9,opt,name=until,proto3" json:"until,omitempty"`
+	// What the decision has seen: when a shard stored the last occurrence, and how many there were.
+	SeenTime      int64  `protobuf:"varint,10,opt,name=seen_time,json=seenTime,proto3" json:"seen_time,omitempty"`
+	SeenCount     uint64 `protobuf:"varint,11,opt,name=seen_count,json=seenCount,proto3" json:"seen_count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Decision) Reset() {
+	*x = Decision{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Decision) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Decision) ProtoMessage() {}
+
+func (x *Decision) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Decision.ProtoReflect.Descriptor instead.
+func (*Decision) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Decision) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Decision) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *Decision) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Decision) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Decision) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Decision) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *Decision) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *Decision) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Decision) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *Decision) GetSeenTime() int64 {
+	if x != nil {
+		return x.SeenTime
+	}
+	return 0
+}
+
+func (x *Decision) GetSeenCount() uint64 {
+	if x != nil {
+		return x.SeenCount
+	}
+	return 0
+}
+
 // MigrateInstances moves instances to a version of their specification: the first ones, as far as the work of one entry reaches.
 type MigrateInstances struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1201,7 +1390,7 @@ type MigrateInstances struct {
 
 func (x *MigrateInstances) Reset() {
 	*x = MigrateInstances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1402,7 @@ func (x *MigrateInstances) String() string {
 func (*MigrateInstances) ProtoMessage() {}
 
 func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1415,7 @@ func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateInstances.ProtoReflect.Descriptor instead.
 func (*MigrateInstances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{2}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MigrateInstances) GetSpec() *SpecKey {
@@ -1254,7 +1443,7 @@ type MigratedInstance struct {
 
 func (x *MigratedInstance) Reset() {
 	*x = MigratedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1455,7 @@ func (x *MigratedInstance) String() string {
 func (*MigratedInstance) ProtoMessage() {}
 
 func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1468,7 @@ func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigratedInstance.ProtoReflect.Descriptor instead.
 func (*MigratedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{3}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MigratedInstance) GetId() string {
@@ -1308,7 +1497,7 @@ type Lead struct {
 
 func (x *Lead) Reset() {
 	*x = Lead{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1509,7 @@ func (x *Lead) String() string {
 func (*Lead) ProtoMessage() {}
 
 func (x *Lead) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1522,7 @@ func (x *Lead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lead.ProtoReflect.Descriptor instead.
 func (*Lead) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Lead) GetTerm() uint64 {
@@ -1365,7 +1554,7 @@ type StageChunk struct {
 
 func (x *StageChunk) Reset() {
 	*x = StageChunk{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1566,7 @@ func (x *StageChunk) String() string {
 func (*StageChunk) ProtoMessage() {}
 
 func (x *StageChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1579,7 @@ func (x *StageChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageChunk.ProtoReflect.Descriptor instead.
 func (*StageChunk) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StageChunk) GetUploadId() []byte {
@@ -1435,7 +1624,7 @@ type Payload struct {
 
 func (x *Payload) Reset() {
 	*x = Payload{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1636,7 @@ func (x *Payload) String() string {
 func (*Payload) ProtoMessage() {}
 
 func (x *Payload) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1649,7 @@ func (x *Payload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Payload.ProtoReflect.Descriptor instead.
 func (*Payload) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Payload) GetSource() isPayload_Source {
@@ -1515,7 +1704,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1527,7 +1716,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1540,7 +1729,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Key) GetNamespace() string {
@@ -1579,7 +1768,7 @@ type InitInstance struct {
 
 func (x *InitInstance) Reset() {
 	*x = InitInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1591,7 +1780,7 @@ func (x *InitInstance) String() string {
 func (*InitInstance) ProtoMessage() {}
 
 func (x *InitInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1604,7 +1793,7 @@ func (x *InitInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitInstance.ProtoReflect.Descriptor instead.
 func (*InitInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *InitInstance) GetKey() *Key {
@@ -1702,7 +1891,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1903,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1916,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Step) GetKey() *Key {
@@ -1851,7 +2040,7 @@ type Observation struct {
 
 func (x *Observation) Reset() {
 	*x = Observation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +2052,7 @@ func (x *Observation) String() string {
 func (*Observation) ProtoMessage() {}
 
 func (x *Observation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +2065,7 @@ func (x *Observation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observation.ProtoReflect.Descriptor instead.
 func (*Observation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Observation) GetMode() Observation_Mode {
@@ -1960,7 +2149,7 @@ type EndHold struct {
 
 func (x *EndHold) Reset() {
 	*x = EndHold{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2161,7 @@ func (x *EndHold) String() string {
 func (*EndHold) ProtoMessage() {}
 
 func (x *EndHold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2174,7 @@ func (x *EndHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHold.ProtoReflect.Descriptor instead.
 func (*EndHold) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *EndHold) GetKey() *Key {
@@ -2016,7 +2205,7 @@ type MockInstance struct {
 
 func (x *MockInstance) Reset() {
 	*x = MockInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2217,7 @@ func (x *MockInstance) String() string {
 func (*MockInstance) ProtoMessage() {}
 
 func (x *MockInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2230,7 @@ func (x *MockInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MockInstance.ProtoReflect.Descriptor instead.
 func (*MockInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MockInstance) GetKey() *Key {
@@ -2112,7 +2301,7 @@ type StepRef struct {
 
 func (x *StepRef) Reset() {
 	*x = StepRef{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2313,7 @@ func (x *StepRef) String() string {
 func (*StepRef) ProtoMessage() {}
 
 func (x *StepRef) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2326,7 @@ func (x *StepRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRef.ProtoReflect.Descriptor instead.
 func (*StepRef) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StepRef) GetKey() *Key {
@@ -2171,7 +2360,7 @@ type RecordVerdict struct {
 
 func (x *RecordVerdict) Reset() {
 	*x = RecordVerdict{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2183,7 +2372,7 @@ func (x *RecordVerdict) String() string {
 func (*RecordVerdict) ProtoMessage() {}
 
 func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2196,7 +2385,7 @@ func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
 func (*RecordVerdict) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RecordVerdict) GetStep() *StepRef {
@@ -2225,7 +2414,7 @@ type FireTimeout struct {
 
 func (x *FireTimeout) Reset() {
 	*x = FireTimeout{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2426,7 @@ func (x *FireTimeout) String() string {
 func (*FireTimeout) ProtoMessage() {}
 
 func (x *FireTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2439,7 @@ func (x *FireTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimeout.ProtoReflect.Descriptor instead.
 func (*FireTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FireTimeout) GetStep() *StepRef {
@@ -2272,7 +2461,7 @@ type PruneInstance struct {
 
 func (x *PruneInstance) Reset() {
 	*x = PruneInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2284,7 +2473,7 @@ func (x *PruneInstance) String() string {
 func (*PruneInstance) ProtoMessage() {}
 
 func (x *PruneInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2297,7 +2486,7 @@ func (x *PruneInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneInstance.ProtoReflect.Descriptor instead.
 func (*PruneInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PruneInstance) GetStep() *StepRef {
@@ -2323,7 +2512,7 @@ type DeleteInstance struct {
 
 func (x *DeleteInstance) Reset() {
 	*x = DeleteInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2335,7 +2524,7 @@ func (x *DeleteInstance) String() string {
 func (*DeleteInstance) ProtoMessage() {}
 
 func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2348,7 +2537,7 @@ func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstance.ProtoReflect.Descriptor instead.
 func (*DeleteInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteInstance) GetKey() *Key {
@@ -2398,7 +2587,7 @@ type SpecKey struct {
 
 func (x *SpecKey) Reset() {
 	*x = SpecKey{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2410,7 +2599,7 @@ func (x *SpecKey) String() string {
 func (*SpecKey) ProtoMessage() {}
 
 func (x *SpecKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2423,7 +2612,7 @@ func (x *SpecKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecKey.ProtoReflect.Descriptor instead.
 func (*SpecKey) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SpecKey) GetNamespace() string {
@@ -2461,7 +2650,7 @@ type VersionedTransition struct {
 
 func (x *VersionedTransition) Reset() {
 	*x = VersionedTransition{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2662,7 @@ func (x *VersionedTransition) String() string {
 func (*VersionedTransition) ProtoMessage() {}
 
 func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2675,7 @@ func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedTransition.ProtoReflect.Descriptor instead.
 func (*VersionedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *VersionedTransition) GetTransition() *v1.Transition {
@@ -2528,7 +2717,7 @@ type ModelContent struct {
 
 func (x *ModelContent) Reset() {
 	*x = ModelContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2729,7 @@ func (x *ModelContent) String() string {
 func (*ModelContent) ProtoMessage() {}
 
 func (x *ModelContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2742,7 @@ func (x *ModelContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelContent.ProtoReflect.Descriptor instead.
 func (*ModelContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ModelContent) GetVersion() uint64 {
@@ -2607,7 +2796,7 @@ type SpecificationContent struct {
 
 func (x *SpecificationContent) Reset() {
 	*x = SpecificationContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2619,7 +2808,7 @@ func (x *SpecificationContent) String() string {
 func (*SpecificationContent) ProtoMessage() {}
 
 func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2632,7 +2821,7 @@ func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationContent.ProtoReflect.Descriptor instead.
 func (*SpecificationContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SpecificationContent) GetSpecification() *v1.Specification {
@@ -2678,7 +2867,7 @@ type FrontierTable struct {
 
 func (x *FrontierTable) Reset() {
 	*x = FrontierTable{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2879,7 @@ func (x *FrontierTable) String() string {
 func (*FrontierTable) ProtoMessage() {}
 
 func (x *FrontierTable) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2892,7 @@ func (x *FrontierTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierTable.ProtoReflect.Descriptor instead.
 func (*FrontierTable) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FrontierTable) GetActions() []string {
@@ -2740,7 +2929,7 @@ type FrontierPlace struct {
 
 func (x *FrontierPlace) Reset() {
 	*x = FrontierPlace{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2752,7 +2941,7 @@ func (x *FrontierPlace) String() string {
 func (*FrontierPlace) ProtoMessage() {}
 
 func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +2954,7 @@ func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierPlace.ProtoReflect.Descriptor instead.
 func (*FrontierPlace) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FrontierPlace) GetActions() []uint32 {
@@ -2799,7 +2988,7 @@ type InstallSpecification struct {
 
 func (x *InstallSpecification) Reset() {
 	*x = InstallSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +3000,7 @@ func (x *InstallSpecification) String() string {
 func (*InstallSpecification) ProtoMessage() {}
 
 func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +3013,7 @@ func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSpecification.ProtoReflect.Descriptor instead.
 func (*InstallSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *InstallSpecification) GetSpec() *SpecKey {
@@ -2867,7 +3056,7 @@ type ExtendModel struct {
 
 func (x *ExtendModel) Reset() {
 	*x = ExtendModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2879,7 +3068,7 @@ func (x *ExtendModel) String() string {
 func (*ExtendModel) ProtoMessage() {}
 
 func (x *ExtendModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2892,7 +3081,7 @@ func (x *ExtendModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendModel.ProtoReflect.Descriptor instead.
 func (*ExtendModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExtendModel) GetSpec() *SpecKey {
@@ -2924,7 +3113,7 @@ type SetModelMode struct {
 
 func (x *SetModelMode) Reset() {
 	*x = SetModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3125,7 @@ func (x *SetModelMode) String() string {
 func (*SetModelMode) ProtoMessage() {}
 
 func (x *SetModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3138,7 @@ func (x *SetModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModelMode.ProtoReflect.Descriptor instead.
 func (*SetModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetModelMode) GetSpec() *SpecKey {
@@ -2993,7 +3182,7 @@ type SetRetention struct {
 
 func (x *SetRetention) Reset() {
 	*x = SetRetention{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3005,7 +3194,7 @@ func (x *SetRetention) String() string {
 func (*SetRetention) ProtoMessage() {}
 
 func (x *SetRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3018,7 +3207,7 @@ func (x *SetRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetention.ProtoReflect.Descriptor instead.
 func (*SetRetention) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetRetention) GetReports() uint64 {
@@ -3054,7 +3243,7 @@ type DropSpecification struct {
 
 func (x *DropSpecification) Reset() {
 	*x = DropSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3066,7 +3255,7 @@ func (x *DropSpecification) String() string {
 func (*DropSpecification) ProtoMessage() {}
 
 func (x *DropSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3079,7 +3268,7 @@ func (x *DropSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSpecification.ProtoReflect.Descriptor instead.
 func (*DropSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DropSpecification) GetSpec() *SpecKey {
@@ -3099,7 +3288,7 @@ type AcknowledgeOutbox struct {
 
 func (x *AcknowledgeOutbox) Reset() {
 	*x = AcknowledgeOutbox{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3111,7 +3300,7 @@ func (x *AcknowledgeOutbox) String() string {
 func (*AcknowledgeOutbox) ProtoMessage() {}
 
 func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3124,7 +3313,7 @@ func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOutbox.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOutbox) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AcknowledgeOutbox) GetThrough() uint64 {
@@ -3148,7 +3337,7 @@ type OutboxItem struct {
 
 func (x *OutboxItem) Reset() {
 	*x = OutboxItem{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3349,7 @@ func (x *OutboxItem) String() string {
 func (*OutboxItem) ProtoMessage() {}
 
 func (x *OutboxItem) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3362,7 @@ func (x *OutboxItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxItem.ProtoReflect.Descriptor instead.
 func (*OutboxItem) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *OutboxItem) GetId() uint64 {
@@ -3218,7 +3407,7 @@ type Deviation struct {
 
 func (x *Deviation) Reset() {
 	*x = Deviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3230,7 +3419,7 @@ func (x *Deviation) String() string {
 func (*Deviation) ProtoMessage() {}
 
 func (x *Deviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3243,7 +3432,7 @@ func (x *Deviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deviation.ProtoReflect.Descriptor instead.
 func (*Deviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Deviation) GetVerdict() v1.Verdict {
@@ -3309,7 +3498,7 @@ type FormCluster struct {
 
 func (x *FormCluster) Reset() {
 	*x = FormCluster{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3321,7 +3510,7 @@ func (x *FormCluster) String() string {
 func (*FormCluster) ProtoMessage() {}
 
 func (x *FormCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3334,7 +3523,7 @@ func (x *FormCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormCluster.ProtoReflect.Descriptor instead.
 func (*FormCluster) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FormCluster) GetClusterId() string {
@@ -3429,7 +3618,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3441,7 +3630,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3454,7 +3643,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Settings) GetReportRetention() uint64 {
@@ -3506,7 +3695,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3518,7 +3707,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3531,7 +3720,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChangeSettings) GetReportRetention() uint64 {
@@ -3580,7 +3769,7 @@ type RetireSpecification struct {
 
 func (x *RetireSpecification) Reset() {
 	*x = RetireSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3592,7 +3781,7 @@ func (x *RetireSpecification) String() string {
 func (*RetireSpecification) ProtoMessage() {}
 
 func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3605,7 +3794,7 @@ func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSpecification.ProtoReflect.Descriptor instead.
 func (*RetireSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RetireSpecification) GetSpec() *SpecKey {
@@ -3627,7 +3816,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3639,7 +3828,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3652,7 +3841,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SlotRange) GetFirst() uint32 {
@@ -3692,7 +3881,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3704,7 +3893,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3717,7 +3906,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Node) GetId() string {
@@ -3781,7 +3970,7 @@ type ShardPlacement struct {
 
 func (x *ShardPlacement) Reset() {
 	*x = ShardPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3793,7 +3982,7 @@ func (x *ShardPlacement) String() string {
 func (*ShardPlacement) ProtoMessage() {}
 
 func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3806,7 +3995,7 @@ func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardPlacement.ProtoReflect.Descriptor instead.
 func (*ShardPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ShardPlacement) GetShard() uint32 {
@@ -3839,7 +4028,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +4040,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +4053,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RegisterNode) GetNode() *Node {
@@ -3883,7 +4072,7 @@ type MarkShardFormed struct {
 
 func (x *MarkShardFormed) Reset() {
 	*x = MarkShardFormed{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3895,7 +4084,7 @@ func (x *MarkShardFormed) String() string {
 func (*MarkShardFormed) ProtoMessage() {}
 
 func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3908,7 +4097,7 @@ func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkShardFormed.ProtoReflect.Descriptor instead.
 func (*MarkShardFormed) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MarkShardFormed) GetShard() uint32 {
@@ -3929,7 +4118,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3941,7 +4130,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3954,7 +4143,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -3982,7 +4171,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3994,7 +4183,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4007,7 +4196,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ForgetNode) GetNode() string {
@@ -4028,7 +4217,7 @@ type PlaceReplica struct {
 
 func (x *PlaceReplica) Reset() {
 	*x = PlaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4040,7 +4229,7 @@ func (x *PlaceReplica) String() string {
 func (*PlaceReplica) ProtoMessage() {}
 
 func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4053,7 +4242,7 @@ func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplica.ProtoReflect.Descriptor instead.
 func (*PlaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PlaceReplica) GetShard() uint32 {
@@ -4082,7 +4271,7 @@ type UnplaceReplica struct {
 
 func (x *UnplaceReplica) Reset() {
 	*x = UnplaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4094,7 +4283,7 @@ func (x *UnplaceReplica) String() string {
 func (*UnplaceReplica) ProtoMessage() {}
 
 func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4107,7 +4296,7 @@ func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnplaceReplica.ProtoReflect.Descriptor instead.
 func (*UnplaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UnplaceReplica) GetShard() uint32 {
@@ -4138,7 +4327,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4150,7 +4339,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4163,7 +4352,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetPlacement) GetPaused() bool {
@@ -4199,7 +4388,7 @@ type ApplySpecification struct {
 
 func (x *ApplySpecification) Reset() {
 	*x = ApplySpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4211,7 +4400,7 @@ func (x *ApplySpecification) String() string {
 func (*ApplySpecification) ProtoMessage() {}
 
 func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4224,7 +4413,7 @@ func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecification.ProtoReflect.Descriptor instead.
 func (*ApplySpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ApplySpecification) GetNamespace() string {
@@ -4259,7 +4448,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4271,7 +4460,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4284,7 +4473,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -4309,7 +4498,7 @@ type IntroduceSpecification struct {
 
 func (x *IntroduceSpecification) Reset() {
 	*x = IntroduceSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4321,7 +4510,7 @@ func (x *IntroduceSpecification) String() string {
 func (*IntroduceSpecification) ProtoMessage() {}
 
 func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4334,7 +4523,7 @@ func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceSpecification.ProtoReflect.Descriptor instead.
 func (*IntroduceSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *IntroduceSpecification) GetNamespace() string {
@@ -4373,7 +4562,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4385,7 +4574,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4398,7 +4587,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Introduction) GetSpecification() *v1.Specification {
@@ -4439,7 +4628,7 @@ type DeleteSpecification struct {
 
 func (x *DeleteSpecification) Reset() {
 	*x = DeleteSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4451,7 +4640,7 @@ func (x *DeleteSpecification) String() string {
 func (*DeleteSpecification) ProtoMessage() {}
 
 func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4464,7 +4653,7 @@ func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecification.ProtoReflect.Descriptor instead.
 func (*DeleteSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DeleteSpecification) GetNamespace() string {
@@ -4494,7 +4683,7 @@ type ImportModel struct {
 
 func (x *ImportModel) Reset() {
 	*x = ImportModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4695,7 @@ func (x *ImportModel) String() string {
 func (*ImportModel) ProtoMessage() {}
 
 func (x *ImportModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4708,7 @@ func (x *ImportModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModel.ProtoReflect.Descriptor instead.
 func (*ImportModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ImportModel) GetNamespace() string {
@@ -4563,7 +4752,7 @@ type ModelImport struct {
 
 func (x *ModelImport) Reset() {
 	*x = ModelImport{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4575,7 +4764,7 @@ func (x *ModelImport) String() string {
 func (*ModelImport) ProtoMessage() {}
 
 func (x *ModelImport) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4588,7 +4777,7 @@ func (x *ModelImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelImport.ProtoReflect.Descriptor instead.
 func (*ModelImport) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ModelImport) GetTransitions() []*v1.Transition {
@@ -4659,7 +4848,7 @@ type AcceptDeviations struct {
 
 func (x *AcceptDeviations) Reset() {
 	*x = AcceptDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4671,7 +4860,7 @@ func (x *AcceptDeviations) String() string {
 func (*AcceptDeviations) ProtoMessage() {}
 
 func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4684,7 +4873,7 @@ func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviations.ProtoReflect.Descriptor instead.
 func (*AcceptDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *AcceptDeviations) GetSpec() *SpecKey {
@@ -4743,7 +4932,7 @@ type RejectDeviations struct {
 
 func (x *RejectDeviations) Reset() {
 	*x = RejectDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4755,7 +4944,7 @@ func (x *RejectDeviations) String() string {
 func (*RejectDeviations) ProtoMessage() {}
 
 func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4768,7 +4957,7 @@ func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviations.ProtoReflect.Descriptor instead.
 func (*RejectDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RejectDeviations) GetSpec() *SpecKey {
@@ -4810,7 +4999,7 @@ type WithdrawAcceptances struct {
 
 func (x *WithdrawAcceptances) Reset() {
 	*x = WithdrawAcceptances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4822,7 +5011,7 @@ func (x *WithdrawAcceptances) String() string {
 func (*WithdrawAcceptances) ProtoMessage() {}
 
 func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4835,7 +5024,7 @@ func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawAcceptances.ProtoReflect.Descriptor instead.
 func (*WithdrawAcceptances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WithdrawAcceptances) GetSpec() *SpecKey {
@@ -4863,7 +5052,7 @@ type ChangeModelMode struct {
 
 func (x *ChangeModelMode) Reset() {
 	*x = ChangeModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4875,7 +5064,7 @@ func (x *ChangeModelMode) String() string {
 func (*ChangeModelMode) ProtoMessage() {}
 
 func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4888,7 +5077,7 @@ func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeModelMode.ProtoReflect.Descriptor instead.
 func (*ChangeModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ChangeModelMode) GetSpec() *SpecKey {
@@ -4939,7 +5128,7 @@ type FinishSeal struct {
 
 func (x *FinishSeal) Reset() {
 	*x = FinishSeal{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4951,7 +5140,7 @@ func (x *FinishSeal) String() string {
 func (*FinishSeal) ProtoMessage() {}
 
 func (x *FinishSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4964,7 +5153,7 @@ func (x *FinishSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSeal.ProtoReflect.Descriptor instead.
 func (*FinishSeal) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *FinishSeal) GetSpec() *SpecKey {
@@ -5004,7 +5193,7 @@ type ReportShard struct {
 
 func (x *ReportShard) Reset() {
 	*x = ReportShard{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5016,7 +5205,7 @@ func (x *ReportShard) String() string {
 func (*ReportShard) ProtoMessage() {}
 
 func (x *ReportShard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5029,7 +5218,7 @@ func (x *ReportShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShard.ProtoReflect.Descriptor instead.
 func (*ReportShard) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReportShard) GetShard() uint32 {
@@ -5079,7 +5268,7 @@ type ModelAcknowledgement struct {
 
 func (x *ModelAcknowledgement) Reset() {
 	*x = ModelAcknowledgement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5091,7 +5280,7 @@ func (x *ModelAcknowledgement) String() string {
 func (*ModelAcknowledgement) ProtoMessage() {}
 
 func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5104,7 +5293,7 @@ func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelAcknowledgement.ProtoReflect.Descriptor instead.
 func (*ModelAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ModelAcknowledgement) GetSpec() *SpecKey {
@@ -5135,7 +5324,7 @@ type JudgeDeviation struct {
 
 func (x *JudgeDeviation) Reset() {
 	*x = JudgeDeviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5147,7 +5336,7 @@ func (x *JudgeDeviation) String() string {
 func (*JudgeDeviation) ProtoMessage() {}
 
 func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5160,7 +5349,7 @@ func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeDeviation.ProtoReflect.Descriptor instead.
 func (*JudgeDeviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *JudgeDeviation) GetSpec() *SpecKey {
@@ -5203,7 +5392,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5215,7 +5404,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5228,7 +5417,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Token) GetId() string {
@@ -5290,7 +5479,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5302,7 +5491,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5315,7 +5504,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PutToken) GetToken() *Token {
@@ -5334,7 +5523,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5346,7 +5535,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +5548,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -5385,7 +5574,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5397,7 +5586,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5410,7 +5599,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Change) GetTime() int64 {
@@ -5484,7 +5673,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5496,7 +5685,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5509,7 +5698,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Restore) GetRevision() uint64 {
@@ -5573,7 +5762,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5585,7 +5774,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5598,7 +5787,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -5628,7 +5817,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5640,7 +5829,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5653,7 +5842,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -5683,7 +5872,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5695,7 +5884,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5708,7 +5897,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -5746,7 +5935,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5758,7 +5947,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5771,7 +5960,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Note) GetName() string {
@@ -5811,7 +6000,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5823,7 +6012,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5836,7 +6025,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -5878,7 +6067,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +6079,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +6092,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -5930,7 +6119,7 @@ type SetShards struct {
 
 func (x *SetShards) Reset() {
 	*x = SetShards{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5942,7 +6131,7 @@ func (x *SetShards) String() string {
 func (*SetShards) ProtoMessage() {}
 
 func (x *SetShards) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5955,7 +6144,7 @@ func (x *SetShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetShards.ProtoReflect.Descriptor instead.
 func (*SetShards) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SetShards) GetShards() uint32 {
@@ -5987,7 +6176,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5999,7 +6188,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6012,7 +6201,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Split) GetParent() uint32 {
@@ -6079,7 +6268,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xb7\x1d\n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\x82\x1e\n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
 	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12)\n" +
@@ -6143,8 +6332,25 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vbegin_split\x18\xa2\x06 \x01(\v2\x14.spex.state.v1.SplitH\x00R\n" +
 	"beginSplit\x12:\n" +
 	"\ffinish_split\x18\xa3\x06 \x01(\v2\x14.spex.state.v1.SplitH\x00R\vfinishSplit\x12B\n" +
-	"\x0fbegin_migration\x18\x89\x04 \x01(\v2\x16.spex.state.v1.SpecKeyH\x00R\x0ebeginMigrationB\x06\n" +
-	"\x04kind\"}\n" +
+	"\x0fbegin_migration\x18\x89\x04 \x01(\v2\x16.spex.state.v1.SpecKeyH\x00R\x0ebeginMigration\x12I\n" +
+	"\x0fmark_deviations\x18\x84\a \x01(\v2\x1d.spex.state.v1.MarkDeviationsH\x00R\x0emarkDeviationsB\x06\n" +
+	"\x04kind\"G\n" +
+	"\x0eMarkDeviations\x125\n" +
+	"\tdecisions\x18\x01 \x03(\v2\x17.spex.state.v1.DecisionR\tdecisions\"\x90\x02\n" +
+	"\bDecision\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x14\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\x12\x14\n" +
+	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x12\n" +
+	"\x04note\x18\x06 \x01(\tR\x04note\x12\x1c\n" +
+	"\tprincipal\x18\a \x01(\tR\tprincipal\x12\x12\n" +
+	"\x04time\x18\b \x01(\x03R\x04time\x12\x14\n" +
+	"\x05until\x18\t \x01(\x03R\x05until\x12\x1b\n" +
+	"\tseen_time\x18\n" +
+	" \x01(\x03R\bseenTime\x12\x1d\n" +
+	"\n" +
+	"seen_count\x18\v \x01(\x04R\tseenCount\"}\n" +
 	"\x10MigrateInstances\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12=\n" +
 	"\tinstances\x18\x02 \x03(\v2\x1f.spex.state.v1.MigratedInstanceR\tinstances\"<\n" +
@@ -6567,232 +6773,236 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
 	(Observation_Mode)(0),          // 2: spex.state.v1.Observation.Mode
 	(*Entry)(nil),                  // 3: spex.state.v1.Entry
 	(*Command)(nil),                // 4: spex.state.v1.Command
-	(*MigrateInstances)(nil),       // 5: spex.state.v1.MigrateInstances
-	(*MigratedInstance)(nil),       // 6: spex.state.v1.MigratedInstance
-	(*Lead)(nil),                   // 7: spex.state.v1.Lead
-	(*StageChunk)(nil),             // 8: spex.state.v1.StageChunk
-	(*Payload)(nil),                // 9: spex.state.v1.Payload
-	(*Key)(nil),                    // 10: spex.state.v1.Key
-	(*InitInstance)(nil),           // 11: spex.state.v1.InitInstance
-	(*Step)(nil),                   // 12: spex.state.v1.Step
-	(*Observation)(nil),            // 13: spex.state.v1.Observation
-	(*EndHold)(nil),                // 14: spex.state.v1.EndHold
-	(*MockInstance)(nil),           // 15: spex.state.v1.MockInstance
-	(*StepRef)(nil),                // 16: spex.state.v1.StepRef
-	(*RecordVerdict)(nil),          // 17: spex.state.v1.RecordVerdict
-	(*FireTimeout)(nil),            // 18: spex.state.v1.FireTimeout
-	(*PruneInstance)(nil),          // 19: spex.state.v1.PruneInstance
-	(*DeleteInstance)(nil),         // 20: spex.state.v1.DeleteInstance
-	(*SpecKey)(nil),                // 21: spex.state.v1.SpecKey
-	(*VersionedTransition)(nil),    // 22: spex.state.v1.VersionedTransition
-	(*ModelContent)(nil),           // 23: spex.state.v1.ModelContent
-	(*SpecificationContent)(nil),   // 24: spex.state.v1.SpecificationContent
-	(*FrontierTable)(nil),          // 25: spex.state.v1.FrontierTable
-	(*FrontierPlace)(nil),          // 26: spex.state.v1.FrontierPlace
-	(*InstallSpecification)(nil),   // 27: spex.state.v1.InstallSpecification
-	(*ExtendModel)(nil),            // 28: spex.state.v1.ExtendModel
-	(*SetModelMode)(nil),           // 29: spex.state.v1.SetModelMode
-	(*SetRetention)(nil),           // 30: spex.state.v1.SetRetention
-	(*DropSpecification)(nil),      // 31: spex.state.v1.DropSpecification
-	(*AcknowledgeOutbox)(nil),      // 32: spex.state.v1.AcknowledgeOutbox
-	(*OutboxItem)(nil),             // 33: spex.state.v1.OutboxItem
-	(*Deviation)(nil),              // 34: spex.state.v1.Deviation
-	(*FormCluster)(nil),            // 35: spex.state.v1.FormCluster
-	(*Settings)(nil),               // 36: spex.state.v1.Settings
-	(*ChangeSettings)(nil),         // 37: spex.state.v1.ChangeSettings
-	(*RetireSpecification)(nil),    // 38: spex.state.v1.RetireSpecification
-	(*SlotRange)(nil),              // 39: spex.state.v1.SlotRange
-	(*Node)(nil),                   // 40: spex.state.v1.Node
-	(*ShardPlacement)(nil),         // 41: spex.state.v1.ShardPlacement
-	(*RegisterNode)(nil),           // 42: spex.state.v1.RegisterNode
-	(*MarkShardFormed)(nil),        // 43: spex.state.v1.MarkShardFormed
-	(*SetNodeState)(nil),           // 44: spex.state.v1.SetNodeState
-	(*ForgetNode)(nil),             // 45: spex.state.v1.ForgetNode
-	(*PlaceReplica)(nil),           // 46: spex.state.v1.PlaceReplica
-	(*UnplaceReplica)(nil),         // 47: spex.state.v1.UnplaceReplica
-	(*SetPlacement)(nil),           // 48: spex.state.v1.SetPlacement
-	(*ApplySpecification)(nil),     // 49: spex.state.v1.ApplySpecification
-	(*RaiseFeatureLevel)(nil),      // 50: spex.state.v1.RaiseFeatureLevel
-	(*IntroduceSpecification)(nil), // 51: spex.state.v1.IntroduceSpecification
-	(*Introduction)(nil),           // 52: spex.state.v1.Introduction
-	(*DeleteSpecification)(nil),    // 53: spex.state.v1.DeleteSpecification
-	(*ImportModel)(nil),            // 54: spex.state.v1.ImportModel
-	(*ModelImport)(nil),            // 55: spex.state.v1.ModelImport
-	(*AcceptDeviations)(nil),       // 56: spex.state.v1.AcceptDeviations
-	(*RejectDeviations)(nil),       // 57: spex.state.v1.RejectDeviations
-	(*WithdrawAcceptances)(nil),    // 58: spex.state.v1.WithdrawAcceptances
-	(*ChangeModelMode)(nil),        // 59: spex.state.v1.ChangeModelMode
-	(*FinishSeal)(nil),             // 60: spex.state.v1.FinishSeal
-	(*ReportShard)(nil),            // 61: spex.state.v1.ReportShard
-	(*ModelAcknowledgement)(nil),   // 62: spex.state.v1.ModelAcknowledgement
-	(*JudgeDeviation)(nil),         // 63: spex.state.v1.JudgeDeviation
-	(*Token)(nil),                  // 64: spex.state.v1.Token
-	(*PutToken)(nil),               // 65: spex.state.v1.PutToken
-	(*RevokeToken)(nil),            // 66: spex.state.v1.RevokeToken
-	(*Change)(nil),                 // 67: spex.state.v1.Change
-	(*Restore)(nil),                // 68: spex.state.v1.Restore
-	(*EndRestore)(nil),             // 69: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 70: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 71: spex.state.v1.Backup
-	(*Note)(nil),                   // 72: spex.state.v1.Note
-	(*Erasure)(nil),                // 73: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 74: spex.state.v1.ErasedInstance
-	(*SetShards)(nil),              // 75: spex.state.v1.SetShards
-	(*Split)(nil),                  // 76: spex.state.v1.Split
-	nil,                            // 77: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 78: spex.state.v1.MockInstance.MetaEntry
-	(*v1.Position)(nil),            // 79: spex.types.v1.Position
-	(*v1.Judgement)(nil),           // 80: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 81: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 82: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 83: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 84: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 85: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 86: spex.types.v1.Grant
+	(*MarkDeviations)(nil),         // 5: spex.state.v1.MarkDeviations
+	(*Decision)(nil),               // 6: spex.state.v1.Decision
+	(*MigrateInstances)(nil),       // 7: spex.state.v1.MigrateInstances
+	(*MigratedInstance)(nil),       // 8: spex.state.v1.MigratedInstance
+	(*Lead)(nil),                   // 9: spex.state.v1.Lead
+	(*StageChunk)(nil),             // 10: spex.state.v1.StageChunk
+	(*Payload)(nil),                // 11: spex.state.v1.Payload
+	(*Key)(nil),                    // 12: spex.state.v1.Key
+	(*InitInstance)(nil),           // 13: spex.state.v1.InitInstance
+	(*Step)(nil),                   // 14: spex.state.v1.Step
+	(*Observation)(nil),            // 15: spex.state.v1.Observation
+	(*EndHold)(nil),                // 16: spex.state.v1.EndHold
+	(*MockInstance)(nil),           // 17: spex.state.v1.MockInstance
+	(*StepRef)(nil),                // 18: spex.state.v1.StepRef
+	(*RecordVerdict)(nil),          // 19: spex.state.v1.RecordVerdict
+	(*FireTimeout)(nil),            // 20: spex.state.v1.FireTimeout
+	(*PruneInstance)(nil),          // 21: spex.state.v1.PruneInstance
+	(*DeleteInstance)(nil),         // 22: spex.state.v1.DeleteInstance
+	(*SpecKey)(nil),                // 23: spex.state.v1.SpecKey
+	(*VersionedTransition)(nil),    // 24: spex.state.v1.VersionedTransition
+	(*ModelContent)(nil),           // 25: spex.state.v1.ModelContent
+	(*SpecificationContent)(nil),   // 26: spex.state.v1.SpecificationContent
+	(*FrontierTable)(nil),          // 27: spex.state.v1.FrontierTable
+	(*FrontierPlace)(nil),          // 28: spex.state.v1.FrontierPlace
+	(*InstallSpecification)(nil),   // 29: spex.state.v1.InstallSpecification
+	(*ExtendModel)(nil),            // 30: spex.state.v1.ExtendModel
+	(*SetModelMode)(nil),           // 31: spex.state.v1.SetModelMode
+	(*SetRetention)(nil),           // 32: spex.state.v1.SetRetention
+	(*DropSpecification)(nil),      // 33: spex.state.v1.DropSpecification
+	(*AcknowledgeOutbox)(nil),      // 34: spex.state.v1.AcknowledgeOutbox
+	(*OutboxItem)(nil),             // 35: spex.state.v1.OutboxItem
+	(*Deviation)(nil),              // 36: spex.state.v1.Deviation
+	(*FormCluster)(nil),            // 37: spex.state.v1.FormCluster
+	(*Settings)(nil),               // 38: spex.state.v1.Settings
+	(*ChangeSettings)(nil),         // 39: spex.state.v1.ChangeSettings
+	(*RetireSpecification)(nil),    // 40: spex.state.v1.RetireSpecification
+	(*SlotRange)(nil),              // 41: spex.state.v1.SlotRange
+	(*Node)(nil),                   // 42: spex.state.v1.Node
+	(*ShardPlacement)(nil),         // 43: spex.state.v1.ShardPlacement
+	(*RegisterNode)(nil),           // 44: spex.state.v1.RegisterNode
+	(*MarkShardFormed)(nil),        // 45: spex.state.v1.MarkShardFormed
+	(*SetNodeState)(nil),           // 46: spex.state.v1.SetNodeState
+	(*ForgetNode)(nil),             // 47: spex.state.v1.ForgetNode
+	(*PlaceReplica)(nil),           // 48: spex.state.v1.PlaceReplica
+	(*UnplaceReplica)(nil),         // 49: spex.state.v1.UnplaceReplica
+	(*SetPlacement)(nil),           // 50: spex.state.v1.SetPlacement
+	(*ApplySpecification)(nil),     // 51: spex.state.v1.ApplySpecification
+	(*RaiseFeatureLevel)(nil),      // 52: spex.state.v1.RaiseFeatureLevel
+	(*IntroduceSpecification)(nil), // 53: spex.state.v1.IntroduceSpecification
+	(*Introduction)(nil),           // 54: spex.state.v1.Introduction
+	(*DeleteSpecification)(nil),    // 55: spex.state.v1.DeleteSpecification
+	(*ImportModel)(nil),            // 56: spex.state.v1.ImportModel
+	(*ModelImport)(nil),            // 57: spex.state.v1.ModelImport
+	(*AcceptDeviations)(nil),       // 58: spex.state.v1.AcceptDeviations
+	(*RejectDeviations)(nil),       // 59: spex.state.v1.RejectDeviations
+	(*WithdrawAcceptances)(nil),    // 60: spex.state.v1.WithdrawAcceptances
+	(*ChangeModelMode)(nil),        // 61: spex.state.v1.ChangeModelMode
+	(*FinishSeal)(nil),             // 62: spex.state.v1.FinishSeal
+	(*ReportShard)(nil),            // 63: spex.state.v1.ReportShard
+	(*ModelAcknowledgement)(nil),   // 64: spex.state.v1.ModelAcknowledgement
+	(*JudgeDeviation)(nil),         // 65: spex.state.v1.JudgeDeviation
+	(*Token)(nil),                  // 66: spex.state.v1.Token
+	(*PutToken)(nil),               // 67: spex.state.v1.PutToken
+	(*RevokeToken)(nil),            // 68: spex.state.v1.RevokeToken
+	(*Change)(nil),                 // 69: spex.state.v1.Change
+	(*Restore)(nil),                // 70: spex.state.v1.Restore
+	(*EndRestore)(nil),             // 71: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 72: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 73: spex.state.v1.Backup
+	(*Note)(nil),                   // 74: spex.state.v1.Note
+	(*Erasure)(nil),                // 75: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 76: spex.state.v1.ErasedInstance
+	(*SetShards)(nil),              // 77: spex.state.v1.SetShards
+	(*Split)(nil),                  // 78: spex.state.v1.Split
+	nil,                            // 79: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 80: spex.state.v1.MockInstance.MetaEntry
+	(*v1.Position)(nil),            // 81: spex.types.v1.Position
+	(*v1.Judgement)(nil),           // 82: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 83: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 84: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 85: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 86: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 87: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 88: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
-	7,   // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
-	8,   // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	70,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	73,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
-	11,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
-	12,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	17,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	20,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	27,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	28,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	29,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	32,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	15,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	18,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	19,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	30,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	31,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	14,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	68,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
-	5,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	76,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
-	35,  // 22: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	42,  // 23: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	43,  // 24: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	49,  // 25: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	53,  // 26: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	54,  // 27: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	59,  // 28: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	61,  // 29: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	63,  // 30: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	56,  // 31: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	57,  // 32: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	58,  // 33: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	37,  // 34: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	38,  // 35: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	44,  // 36: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	45,  // 37: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	46,  // 38: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	47,  // 39: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	48,  // 40: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	50,  // 41: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	51,  // 42: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	60,  // 43: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	65,  // 44: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	66,  // 45: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	68,  // 46: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	69,  // 47: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	71,  // 48: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	72,  // 49: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	75,  // 50: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
-	76,  // 51: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
-	76,  // 52: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
-	21,  // 53: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
-	21,  // 54: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
-	6,   // 55: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
-	10,  // 56: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	77,  // 57: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	10,  // 58: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	13,  // 59: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
-	2,   // 60: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	79,  // 61: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	79,  // 62: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	10,  // 63: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	10,  // 64: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	78,  // 65: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	10,  // 66: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	16,  // 67: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	80,  // 68: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	16,  // 69: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	16,  // 70: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	10,  // 71: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	81,  // 72: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	22,  // 73: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	81,  // 74: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	82,  // 75: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	23,  // 76: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	25,  // 77: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	26,  // 78: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	21,  // 79: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	9,   // 80: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	83,  // 81: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	21,  // 82: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	9,   // 83: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	21,  // 84: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 85: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	21,  // 86: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	21,  // 87: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	81,  // 88: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	34,  // 89: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	84,  // 90: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	16,  // 91: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	40,  // 92: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	41,  // 93: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	39,  // 94: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	36,  // 95: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	21,  // 96: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	40,  // 97: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 98: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	9,   // 99: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	9,   // 100: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	82,  // 101: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	81,  // 102: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	81,  // 103: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	9,   // 104: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	81,  // 105: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	81,  // 106: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	81,  // 107: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	21,  // 108: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	81,  // 109: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	21,  // 110: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	81,  // 111: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	21,  // 112: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	21,  // 113: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 114: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	21,  // 115: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	9,   // 116: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	33,  // 117: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	62,  // 118: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	21,  // 119: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	21,  // 120: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	21,  // 121: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	81,  // 122: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	85,  // 123: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	86,  // 124: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	64,  // 125: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 126: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	36,  // 127: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	9,   // 128: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	74,  // 129: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	130, // [130:130] is the sub-list for method output_type
-	130, // [130:130] is the sub-list for method input_type
-	130, // [130:130] is the sub-list for extension type_name
-	130, // [130:130] is the sub-list for extension extendee
-	0,   // [0:130] is the sub-list for field type_name
+	9,   // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
+	10,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
+	72,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	75,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	13,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
+	14,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
+	19,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	22,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	29,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	30,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	31,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	34,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	17,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	20,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	21,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	32,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	33,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	16,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	70,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	7,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
+	78,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
+	37,  // 22: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	44,  // 23: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	45,  // 24: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	51,  // 25: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	55,  // 26: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	56,  // 27: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	61,  // 28: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	63,  // 29: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	65,  // 30: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	58,  // 31: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	59,  // 32: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	60,  // 33: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	39,  // 34: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	40,  // 35: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	46,  // 36: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	47,  // 37: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	48,  // 38: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	49,  // 39: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	50,  // 40: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	52,  // 41: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	53,  // 42: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	62,  // 43: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	67,  // 44: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	68,  // 45: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	70,  // 46: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	71,  // 47: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	73,  // 48: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	74,  // 49: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	77,  // 50: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	78,  // 51: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	78,  // 52: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	23,  // 53: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	5,   // 54: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
+	6,   // 55: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
+	23,  // 56: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	8,   // 57: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	12,  // 58: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	79,  // 59: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	12,  // 60: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	15,  // 61: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
+	2,   // 62: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	81,  // 63: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	81,  // 64: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	12,  // 65: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	12,  // 66: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	80,  // 67: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	12,  // 68: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	18,  // 69: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	82,  // 70: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	18,  // 71: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	18,  // 72: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	12,  // 73: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	83,  // 74: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	24,  // 75: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	83,  // 76: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	84,  // 77: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	25,  // 78: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	27,  // 79: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	28,  // 80: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	23,  // 81: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	11,  // 82: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	85,  // 83: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	23,  // 84: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	11,  // 85: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	23,  // 86: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	85,  // 87: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	23,  // 88: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	23,  // 89: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	83,  // 90: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	36,  // 91: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	86,  // 92: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	18,  // 93: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	42,  // 94: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	43,  // 95: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	41,  // 96: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	38,  // 97: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	23,  // 98: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	42,  // 99: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 100: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	11,  // 101: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	11,  // 102: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	84,  // 103: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	83,  // 104: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	83,  // 105: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	11,  // 106: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	83,  // 107: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	83,  // 108: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	83,  // 109: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	23,  // 110: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	83,  // 111: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	23,  // 112: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	83,  // 113: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	23,  // 114: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	23,  // 115: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	85,  // 116: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	23,  // 117: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	11,  // 118: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	35,  // 119: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	64,  // 120: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	23,  // 121: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	23,  // 122: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	23,  // 123: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	83,  // 124: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	87,  // 125: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	88,  // 126: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	66,  // 127: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 128: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	38,  // 129: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	11,  // 130: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	76,  // 131: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	132, // [132:132] is the sub-list for method output_type
+	132, // [132:132] is the sub-list for method input_type
+	132, // [132:132] is the sub-list for extension type_name
+	132, // [132:132] is the sub-list for extension extendee
+	0,   // [0:132] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -6854,20 +7064,21 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_BeginSplit)(nil),
 		(*Command_FinishSplit)(nil),
 		(*Command_BeginMigration)(nil),
+		(*Command_MarkDeviations)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[6].OneofWrappers = []any{
+	file_spex_state_v1_command_proto_msgTypes[8].OneofWrappers = []any{
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[34].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[45].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[36].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[47].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   76,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -7,12 +7,14 @@
 package statev1
 
 import (
-	v1 "github.com/spexio/spex/proto/spex/types/v1"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+
+	v1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 const (
@@ -74,7 +76,7 @@ func (x ModelRecord_Set) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ModelRecord_Set.Descriptor instead.
 func (ModelRecord_Set) EnumDescriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{6, 0}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{7, 0}
 }
 
 // Record is one length-prefixed element of a snapshot. Records have a fixed order, so
@@ -110,6 +112,8 @@ type Record struct {
 	//	*Record_Erasure
 	//	*Record_ErasedRequests
 	//	*Record_Source
+	//	*Record_Ledger
+	//	*Record_Decision
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -395,6 +399,24 @@ func (x *Record) GetSource() *SourceRecord {
 	return nil
 }
 
+func (x *Record) GetLedger() *LedgerRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_Ledger); ok {
+			return x.Ledger
+		}
+	}
+	return nil
+}
+
+func (x *Record) GetDecision() *Decision {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_Decision); ok {
+			return x.Decision
+		}
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -507,6 +529,14 @@ type Record_Source struct {
 	Source *SourceRecord `protobuf:"bytes,600,opt,name=source,proto3,oneof"`
 }
 
+type Record_Ledger struct {
+	Ledger *LedgerRecord `protobuf:"bytes,900,opt,name=ledger,proto3,oneof"`
+}
+
+type Record_Decision struct {
+	Decision *Decision `protobuf:"bytes,901,opt,name=decision,proto3,oneof"`
+}
+
 func (*Record_ShardHeader) isRecord_Kind() {}
 
 func (*Record_CatalogHeader) isRecord_Kind() {}
@@ -561,6 +591,149 @@ func (*Record_ErasedRequests) isRecord_Kind() {}
 
 func (*Record_Source) isRecord_Kind() {}
 
+func (*Record_Ledger) isRecord_Kind() {}
+
+func (*Record_Decision) isRecord_Kind() {}
+
+// LedgerRecord counts the reports that say the same.
+type LedgerRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Version 0 stands for the versions that are retired.
+	Spec *SpecKey      `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Kind v1.ReportKind `protobuf:"varint,2,opt,name=kind,proto3,enum=spex.types.v1.ReportKind" json:"kind,omitempty"`
+	// The transition of a step, the action of a lost one, or the state of a timeout as its source.
+	Transition *v1.Transition `protobuf:"bytes,3,opt,name=transition,proto3" json:"transition,omitempty"`
+	Rule       string         `protobuf:"bytes,4,opt,name=rule,proto3" json:"rule,omitempty"`
+	// A LossReason or an UncheckedReason.
+	Reason int32 `protobuf:"varint,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// count includes the findings that were withdrawn.
+	Count       uint64        `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
+	Withdrawn   uint64        `protobuf:"varint,7,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	LastTime    int64         `protobuf:"varint,8,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
+	Conformance string        `protobuf:"bytes,9,opt,name=conformance,proto3" json:"conformance,omitempty"`
+	First       *ReportRecord `protobuf:"bytes,10,opt,name=first,proto3" json:"first,omitempty"`
+	// The newest first.
+	Recent []*ReportRecord `protobuf:"bytes,11,rep,name=recent,proto3" json:"recent,omitempty"`
+	// Pairs of a minute since 1970 and a count.
+	Course        []int64 `protobuf:"zigzag64,12,rep,packed,name=course,proto3" json:"course,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LedgerRecord) Reset() {
+	*x = LedgerRecord{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LedgerRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LedgerRecord) ProtoMessage() {}
+
+func (x *LedgerRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LedgerRecord.ProtoReflect.Descriptor instead.
+func (*LedgerRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *LedgerRecord) GetSpec() *SpecKey {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *LedgerRecord) GetKind() v1.ReportKind {
+	if x != nil {
+		return x.Kind
+	}
+	return v1.ReportKind(0)
+}
+
+func (x *LedgerRecord) GetTransition() *v1.Transition {
+	if x != nil {
+		return x.Transition
+	}
+	return nil
+}
+
+func (x *LedgerRecord) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *LedgerRecord) GetReason() int32 {
+	if x != nil {
+		return x.Reason
+	}
+	return 0
+}
+
+func (x *LedgerRecord) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *LedgerRecord) GetWithdrawn() uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
+func (x *LedgerRecord) GetLastTime() int64 {
+	if x != nil {
+		return x.LastTime
+	}
+	return 0
+}
+
+func (x *LedgerRecord) GetConformance() string {
+	if x != nil {
+		return x.Conformance
+	}
+	return ""
+}
+
+func (x *LedgerRecord) GetFirst() *ReportRecord {
+	if x != nil {
+		return x.First
+	}
+	return nil
+}
+
+func (x *LedgerRecord) GetRecent() []*ReportRecord {
+	if x != nil {
+		return x.Recent
+	}
+	return nil
+}
+
+func (x *LedgerRecord) GetCourse() []int64 {
+	if x != nil {
+		return x.Course
+	}
+	return nil
+}
+
 type ShardHeader struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	AppliedIndex uint64                 `protobuf:"varint,1,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
@@ -603,7 +776,7 @@ type ShardHeader struct {
 
 func (x *ShardHeader) Reset() {
 	*x = ShardHeader{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[1]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -615,7 +788,7 @@ func (x *ShardHeader) String() string {
 func (*ShardHeader) ProtoMessage() {}
 
 func (x *ShardHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[1]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -628,7 +801,7 @@ func (x *ShardHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardHeader.ProtoReflect.Descriptor instead.
 func (*ShardHeader) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{1}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ShardHeader) GetAppliedIndex() uint64 {
@@ -811,7 +984,7 @@ type CatalogHeader struct {
 
 func (x *CatalogHeader) Reset() {
 	*x = CatalogHeader{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[2]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +996,7 @@ func (x *CatalogHeader) String() string {
 func (*CatalogHeader) ProtoMessage() {}
 
 func (x *CatalogHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[2]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +1009,7 @@ func (x *CatalogHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogHeader.ProtoReflect.Descriptor instead.
 func (*CatalogHeader) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{2}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CatalogHeader) GetAppliedIndex() uint64 {
@@ -999,7 +1172,7 @@ type StageRecord struct {
 
 func (x *StageRecord) Reset() {
 	*x = StageRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[3]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1184,7 @@ func (x *StageRecord) String() string {
 func (*StageRecord) ProtoMessage() {}
 
 func (x *StageRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[3]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1197,7 @@ func (x *StageRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageRecord.ProtoReflect.Descriptor instead.
 func (*StageRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{3}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StageRecord) GetUploadId() []byte {
@@ -1084,7 +1257,7 @@ type SpecRecord struct {
 
 func (x *SpecRecord) Reset() {
 	*x = SpecRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[4]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1269,7 @@ func (x *SpecRecord) String() string {
 func (*SpecRecord) ProtoMessage() {}
 
 func (x *SpecRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[4]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1282,7 @@ func (x *SpecRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecRecord.ProtoReflect.Descriptor instead.
 func (*SpecRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SpecRecord) GetSpec() *SpecKey {
@@ -1196,7 +1369,7 @@ type OverflowRecord struct {
 
 func (x *OverflowRecord) Reset() {
 	*x = OverflowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[5]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1208,7 +1381,7 @@ func (x *OverflowRecord) String() string {
 func (*OverflowRecord) ProtoMessage() {}
 
 func (x *OverflowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[5]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1221,7 +1394,7 @@ func (x *OverflowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverflowRecord.ProtoReflect.Descriptor instead.
 func (*OverflowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *OverflowRecord) GetSteps() uint64 {
@@ -1264,7 +1437,7 @@ type ModelRecord struct {
 
 func (x *ModelRecord) Reset() {
 	*x = ModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1449,7 @@ func (x *ModelRecord) String() string {
 func (*ModelRecord) ProtoMessage() {}
 
 func (x *ModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1462,7 @@ func (x *ModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelRecord.ProtoReflect.Descriptor instead.
 func (*ModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ModelRecord) GetSet() ModelRecord_Set {
@@ -1331,13 +1504,15 @@ type DeviationRecord struct {
 	Consequences   *v1.Consequences `protobuf:"bytes,230,opt,name=consequences,proto3" json:"consequences,omitempty"`
 	// When the newest step or consequence was stored; 0 means last_time.
 	LastStoredTime int64 `protobuf:"varint,231,opt,name=last_stored_time,json=lastStoredTime,proto3" json:"last_stored_time,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// As in LedgerRecord.
+	Course        []int64 `protobuf:"zigzag64,900,rep,packed,name=course,proto3" json:"course,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeviationRecord) Reset() {
 	*x = DeviationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1524,7 @@ func (x *DeviationRecord) String() string {
 func (*DeviationRecord) ProtoMessage() {}
 
 func (x *DeviationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1537,7 @@ func (x *DeviationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationRecord.ProtoReflect.Descriptor instead.
 func (*DeviationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeviationRecord) GetTransition() *v1.Transition {
@@ -1484,6 +1659,13 @@ func (x *DeviationRecord) GetLastStoredTime() int64 {
 	return 0
 }
 
+func (x *DeviationRecord) GetCourse() []int64 {
+	if x != nil {
+		return x.Course
+	}
+	return nil
+}
+
 // TallyRecord counts the transitions of a specification in all its versions together.
 type TallyRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1497,7 +1679,7 @@ type TallyRecord struct {
 
 func (x *TallyRecord) Reset() {
 	*x = TallyRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1691,7 @@ func (x *TallyRecord) String() string {
 func (*TallyRecord) ProtoMessage() {}
 
 func (x *TallyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1704,7 @@ func (x *TallyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TallyRecord.ProtoReflect.Descriptor instead.
 func (*TallyRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TallyRecord) GetNamespace() string {
@@ -1570,7 +1752,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1764,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1777,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Tally) GetTransition() *v1.Transition {
@@ -1657,7 +1839,7 @@ type MetaEntry struct {
 
 func (x *MetaEntry) Reset() {
 	*x = MetaEntry{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1851,7 @@ func (x *MetaEntry) String() string {
 func (*MetaEntry) ProtoMessage() {}
 
 func (x *MetaEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1864,7 @@ func (x *MetaEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaEntry.ProtoReflect.Descriptor instead.
 func (*MetaEntry) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *MetaEntry) GetKey() string {
@@ -1747,7 +1929,7 @@ type InstanceRecord struct {
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1759,7 +1941,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1772,7 +1954,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *InstanceRecord) GetKey() *Key {
@@ -1984,7 +2166,7 @@ type PositionRecord struct {
 
 func (x *PositionRecord) Reset() {
 	*x = PositionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1996,7 +2178,7 @@ func (x *PositionRecord) String() string {
 func (*PositionRecord) ProtoMessage() {}
 
 func (x *PositionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2009,7 +2191,7 @@ func (x *PositionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionRecord.ProtoReflect.Descriptor instead.
 func (*PositionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PositionRecord) GetPosition() *v1.Position {
@@ -2047,7 +2229,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2059,7 +2241,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2072,7 +2254,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SourceRecord) GetNamespace() string {
@@ -2112,7 +2294,7 @@ type EarlierVersion struct {
 
 func (x *EarlierVersion) Reset() {
 	*x = EarlierVersion{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2306,7 @@ func (x *EarlierVersion) String() string {
 func (*EarlierVersion) ProtoMessage() {}
 
 func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2319,7 @@ func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierVersion.ProtoReflect.Descriptor instead.
 func (*EarlierVersion) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EarlierVersion) GetVersion() uint64 {
@@ -2197,7 +2379,7 @@ type RuleState struct {
 
 func (x *RuleState) Reset() {
 	*x = RuleState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2391,7 @@ func (x *RuleState) String() string {
 func (*RuleState) ProtoMessage() {}
 
 func (x *RuleState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2404,7 @@ func (x *RuleState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleState.ProtoReflect.Descriptor instead.
 func (*RuleState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RuleState) GetTotals() []byte {
@@ -2306,7 +2488,7 @@ type RuleDeadline struct {
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2500,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2513,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -2421,7 +2603,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2615,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2628,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -2512,7 +2694,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2524,7 +2706,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2537,7 +2719,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -2623,7 +2805,7 @@ type StepRecord struct {
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2635,7 +2817,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2648,7 +2830,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -2730,7 +2912,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2924,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2937,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -2787,7 +2969,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2799,7 +2981,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2812,7 +2994,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -2908,7 +3090,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3102,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3115,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -2964,7 +3146,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2976,7 +3158,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2989,7 +3171,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -3066,7 +3248,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3078,7 +3260,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3091,7 +3273,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -3120,7 +3302,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3132,7 +3314,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3145,7 +3327,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -3208,7 +3390,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3402,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3415,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -3393,7 +3575,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3405,7 +3587,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3418,7 +3600,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -3487,7 +3669,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3499,7 +3681,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3512,7 +3694,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -3630,7 +3812,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3642,7 +3824,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3655,7 +3837,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -3733,7 +3915,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3745,7 +3927,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3758,7 +3940,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -3856,7 +4038,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4050,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4063,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -3910,7 +4092,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3922,7 +4104,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3935,7 +4117,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -3964,7 +4146,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4158,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4171,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -4018,7 +4200,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4030,7 +4212,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4043,7 +4225,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -4064,7 +4246,7 @@ var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\xad\f\n" +
+	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\x9d\r\n" +
 	"\x06Record\x12?\n" +
 	"\fshard_header\x18\x01 \x01(\v2\x1a.spex.state.v1.ShardHeaderH\x00R\vshardHeader\x12E\n" +
 	"\x0ecatalog_header\x18\x02 \x01(\v2\x1c.spex.state.v1.CatalogHeaderH\x00R\rcatalogHeader\x122\n" +
@@ -4095,8 +4277,26 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x04note\x18\xdc\x01 \x01(\v2\x13.spex.state.v1.NoteH\x00R\x04note\x12:\n" +
 	"\aerasure\x18\x90\x03 \x01(\v2\x1d.spex.state.v1.PendingErasureH\x00R\aerasure\x12I\n" +
 	"\x0ferased_requests\x18\x91\x03 \x01(\v2\x1d.spex.state.v1.ErasedRequestsH\x00R\x0eerasedRequests\x126\n" +
-	"\x06source\x18\xd8\x04 \x01(\v2\x1b.spex.state.v1.SourceRecordH\x00R\x06sourceB\x06\n" +
-	"\x04kind\"\xd6\x06\n" +
+	"\x06source\x18\xd8\x04 \x01(\v2\x1b.spex.state.v1.SourceRecordH\x00R\x06source\x126\n" +
+	"\x06ledger\x18\x84\a \x01(\v2\x1b.spex.state.v1.LedgerRecordH\x00R\x06ledger\x126\n" +
+	"\bdecision\x18\x85\a \x01(\v2\x17.spex.state.v1.DecisionH\x00R\bdecisionB\x06\n" +
+	"\x04kind\"\xc3\x03\n" +
+	"\fLedgerRecord\x12*\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12-\n" +
+	"\x04kind\x18\x02 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x129\n" +
+	"\n" +
+	"transition\x18\x03 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
+	"transition\x12\x12\n" +
+	"\x04rule\x18\x04 \x01(\tR\x04rule\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\x05R\x06reason\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\x04R\x05count\x12\x1c\n" +
+	"\twithdrawn\x18\a \x01(\x04R\twithdrawn\x12\x1b\n" +
+	"\tlast_time\x18\b \x01(\x03R\blastTime\x12 \n" +
+	"\vconformance\x18\t \x01(\tR\vconformance\x121\n" +
+	"\x05first\x18\n" +
+	" \x01(\v2\x1b.spex.state.v1.ReportRecordR\x05first\x123\n" +
+	"\x06recent\x18\v \x03(\v2\x1b.spex.state.v1.ReportRecordR\x06recent\x12\x16\n" +
+	"\x06course\x18\f \x03(\x12R\x06course\"\xd6\x06\n" +
 	"\vShardHeader\x12#\n" +
 	"\rapplied_index\x18\x01 \x01(\x04R\fappliedIndex\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x19\n" +
@@ -4182,7 +4382,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tSET_MODEL\x10\x01\x12\x0f\n" +
 	"\vSET_LEARNED\x10\x02\x12\x0f\n" +
 	"\vSET_PENDING\x10\x03\x12\x10\n" +
-	"\fSET_ACCEPTED\x10\x04\"\xcf\x05\n" +
+	"\fSET_ACCEPTED\x10\x04\"\xe8\x05\n" +
 	"\x0fDeviationRecord\x129\n" +
 	"\n" +
 	"transition\x18\x01 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
@@ -4204,7 +4404,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x10first_event_time\x18\xd2\x01 \x01(\x03R\x0efirstEventTime\x12'\n" +
 	"\x0flast_event_time\x18\xd3\x01 \x01(\x03R\rlastEventTime\x12@\n" +
 	"\fconsequences\x18\xe6\x01 \x01(\v2\x1b.spex.types.v1.ConsequencesR\fconsequences\x12)\n" +
-	"\x10last_stored_time\x18\xe7\x01 \x01(\x03R\x0elastStoredTime\"\x94\x01\n" +
+	"\x10last_stored_time\x18\xe7\x01 \x01(\x03R\x0elastStoredTime\x12\x17\n" +
+	"\x06course\x18\x84\a \x03(\x12R\x06course\"\x94\x01\n" +
 	"\vTallyRecord\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12#\n" +
@@ -4480,198 +4681,207 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
-	(*ShardHeader)(nil),         // 2: spex.state.v1.ShardHeader
-	(*CatalogHeader)(nil),       // 3: spex.state.v1.CatalogHeader
-	(*StageRecord)(nil),         // 4: spex.state.v1.StageRecord
-	(*SpecRecord)(nil),          // 5: spex.state.v1.SpecRecord
-	(*OverflowRecord)(nil),      // 6: spex.state.v1.OverflowRecord
-	(*ModelRecord)(nil),         // 7: spex.state.v1.ModelRecord
-	(*DeviationRecord)(nil),     // 8: spex.state.v1.DeviationRecord
-	(*TallyRecord)(nil),         // 9: spex.state.v1.TallyRecord
-	(*Tally)(nil),               // 10: spex.state.v1.Tally
-	(*MetaEntry)(nil),           // 11: spex.state.v1.MetaEntry
-	(*InstanceRecord)(nil),      // 12: spex.state.v1.InstanceRecord
-	(*PositionRecord)(nil),      // 13: spex.state.v1.PositionRecord
-	(*SourceRecord)(nil),        // 14: spex.state.v1.SourceRecord
-	(*EarlierVersion)(nil),      // 15: spex.state.v1.EarlierVersion
-	(*RuleState)(nil),           // 16: spex.state.v1.RuleState
-	(*RuleDeadline)(nil),        // 17: spex.state.v1.RuleDeadline
-	(*LostStepRecord)(nil),      // 18: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 19: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 20: spex.state.v1.StepRecord
-	(*HistoryRecord)(nil),       // 21: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 22: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 23: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 24: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 25: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 26: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 27: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 28: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 29: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 30: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 31: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 32: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 33: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 34: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 35: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 36: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 37: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 38: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 39: spex.state.v1.Token
-	(*Change)(nil),              // 40: spex.state.v1.Change
-	(*Note)(nil),                // 41: spex.state.v1.Note
-	(*Restore)(nil),             // 42: spex.state.v1.Restore
-	(*Split)(nil),               // 43: spex.state.v1.Split
-	(*SlotRange)(nil),           // 44: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 45: spex.state.v1.Settings
-	(*Backup)(nil),              // 46: spex.state.v1.Backup
-	(*SpecKey)(nil),             // 47: spex.state.v1.SpecKey
-	(*v1.Specification)(nil),    // 48: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 49: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 50: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 51: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 52: spex.state.v1.VersionedTransition
-	(*v1.Transition)(nil),       // 53: spex.types.v1.Transition
-	(v1.Verdict)(0),             // 54: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 55: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 56: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 57: spex.types.v1.Consequences
-	(*Key)(nil),                 // 58: spex.state.v1.Key
-	(*v1.Position)(nil),         // 59: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 60: spex.types.v1.ErrorPolicy
-	(v1.LossReason)(0),          // 61: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 62: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 63: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 64: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 65: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 66: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 67: spex.types.v1.Effect
-	(*Step)(nil),                // 68: spex.state.v1.Step
-	(v1.ReportKind)(0),          // 69: spex.types.v1.ReportKind
-	(v1.ModelEventKind)(0),      // 70: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 71: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 72: spex.state.v1.Erasure
+	(*LedgerRecord)(nil),        // 2: spex.state.v1.LedgerRecord
+	(*ShardHeader)(nil),         // 3: spex.state.v1.ShardHeader
+	(*CatalogHeader)(nil),       // 4: spex.state.v1.CatalogHeader
+	(*StageRecord)(nil),         // 5: spex.state.v1.StageRecord
+	(*SpecRecord)(nil),          // 6: spex.state.v1.SpecRecord
+	(*OverflowRecord)(nil),      // 7: spex.state.v1.OverflowRecord
+	(*ModelRecord)(nil),         // 8: spex.state.v1.ModelRecord
+	(*DeviationRecord)(nil),     // 9: spex.state.v1.DeviationRecord
+	(*TallyRecord)(nil),         // 10: spex.state.v1.TallyRecord
+	(*Tally)(nil),               // 11: spex.state.v1.Tally
+	(*MetaEntry)(nil),           // 12: spex.state.v1.MetaEntry
+	(*InstanceRecord)(nil),      // 13: spex.state.v1.InstanceRecord
+	(*PositionRecord)(nil),      // 14: spex.state.v1.PositionRecord
+	(*SourceRecord)(nil),        // 15: spex.state.v1.SourceRecord
+	(*EarlierVersion)(nil),      // 16: spex.state.v1.EarlierVersion
+	(*RuleState)(nil),           // 17: spex.state.v1.RuleState
+	(*RuleDeadline)(nil),        // 18: spex.state.v1.RuleDeadline
+	(*LostStepRecord)(nil),      // 19: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 20: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 21: spex.state.v1.StepRecord
+	(*HistoryRecord)(nil),       // 22: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 23: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 24: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 25: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 26: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 27: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 28: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 29: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 30: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 31: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 32: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 33: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 34: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 35: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 36: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 37: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 38: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 39: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 40: spex.state.v1.Token
+	(*Change)(nil),              // 41: spex.state.v1.Change
+	(*Note)(nil),                // 42: spex.state.v1.Note
+	(*Decision)(nil),            // 43: spex.state.v1.Decision
+	(*SpecKey)(nil),             // 44: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 45: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 46: spex.types.v1.Transition
+	(*Restore)(nil),             // 47: spex.state.v1.Restore
+	(*Split)(nil),               // 48: spex.state.v1.Split
+	(*SlotRange)(nil),           // 49: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 50: spex.state.v1.Settings
+	(*Backup)(nil),              // 51: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 52: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 53: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 54: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 55: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 56: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 57: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 58: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 59: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 60: spex.types.v1.Consequences
+	(*Key)(nil),                 // 61: spex.state.v1.Key
+	(*v1.Position)(nil),         // 62: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 63: spex.types.v1.ErrorPolicy
+	(v1.LossReason)(0),          // 64: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 65: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 66: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 67: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 68: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 69: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 70: spex.types.v1.Effect
+	(*Step)(nil),                // 71: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 72: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 73: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 74: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
-	2,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
-	3,   // 1: spex.state.v1.Record.catalog_header:type_name -> spex.state.v1.CatalogHeader
-	4,   // 2: spex.state.v1.Record.stage:type_name -> spex.state.v1.StageRecord
-	5,   // 3: spex.state.v1.Record.spec:type_name -> spex.state.v1.SpecRecord
-	7,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
-	8,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
-	12,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	21,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	23,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	24,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	36,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	27,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	37,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	38,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	28,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	29,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	30,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	31,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	32,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
-	9,   // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	25,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	39,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	40,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	41,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	34,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	35,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
-	14,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
-	42,  // 27: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	43,  // 28: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	43,  // 29: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	43,  // 30: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	44,  // 31: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	45,  // 32: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	42,  // 33: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	46,  // 34: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	43,  // 35: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	43,  // 36: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	47,  // 37: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	48,  // 38: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	49,  // 39: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 40: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	6,   // 41: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	51,  // 42: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	0,   // 43: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	52,  // 44: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	53,  // 45: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	54,  // 46: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	55,  // 47: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	55,  // 48: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	56,  // 49: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	19,  // 50: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	57,  // 51: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10,  // 52: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	53,  // 53: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	58,  // 54: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	47,  // 55: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	11,  // 56: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	19,  // 57: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	18,  // 58: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	16,  // 59: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	15,  // 60: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	13,  // 61: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	59,  // 62: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	13,  // 63: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	19,  // 64: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	53,  // 65: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	60,  // 66: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	17,  // 67: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	53,  // 68: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	61,  // 69: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	62,  // 70: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	53,  // 71: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	54,  // 72: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	63,  // 73: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	64,  // 74: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	65,  // 75: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	66,  // 76: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	20,  // 77: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	54,  // 78: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	67,  // 79: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	22,  // 80: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	55,  // 81: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	47,  // 82: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	53,  // 83: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	19,  // 84: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	58,  // 85: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	26,  // 86: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	68,  // 87: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	47,  // 88: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	55,  // 89: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	53,  // 90: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	63,  // 91: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	69,  // 92: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	49,  // 93: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	19,  // 94: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	56,  // 95: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	64,  // 96: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	18,  // 97: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	65,  // 98: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	47,  // 99: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	48,  // 100: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	47,  // 101: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	49,  // 102: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	53,  // 103: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	70,  // 104: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	53,  // 105: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	71,  // 106: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 107: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	47,  // 108: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	72,  // 109: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	110, // [110:110] is the sub-list for method output_type
-	110, // [110:110] is the sub-list for method input_type
-	110, // [110:110] is the sub-list for extension type_name
-	110, // [110:110] is the sub-list for extension extendee
-	0,   // [0:110] is the sub-list for field type_name
+	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
+	4,   // 1: spex.state.v1.Record.catalog_header:type_name -> spex.state.v1.CatalogHeader
+	5,   // 2: spex.state.v1.Record.stage:type_name -> spex.state.v1.StageRecord
+	6,   // 3: spex.state.v1.Record.spec:type_name -> spex.state.v1.SpecRecord
+	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
+	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
+	13,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
+	22,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	24,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	25,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	37,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	28,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	38,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	39,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	29,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	30,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	31,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	32,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	33,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	10,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
+	26,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	40,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	41,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	42,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	35,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	36,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	15,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
+	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
+	43,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	44,  // 29: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	45,  // 30: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	46,  // 31: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	28,  // 32: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	28,  // 33: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	47,  // 34: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	48,  // 35: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	48,  // 36: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	48,  // 37: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	49,  // 38: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	50,  // 39: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	47,  // 40: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	51,  // 41: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	48,  // 42: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	48,  // 43: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	44,  // 44: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	52,  // 45: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	53,  // 46: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	54,  // 47: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	7,   // 48: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	55,  // 49: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	0,   // 50: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	56,  // 51: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	46,  // 52: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	57,  // 53: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	58,  // 54: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	58,  // 55: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	59,  // 56: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	20,  // 57: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	60,  // 58: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	11,  // 59: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	46,  // 60: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	61,  // 61: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	44,  // 62: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	12,  // 63: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	20,  // 64: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	19,  // 65: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	17,  // 66: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	16,  // 67: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	14,  // 68: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	62,  // 69: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	14,  // 70: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	20,  // 71: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	46,  // 72: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	63,  // 73: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	18,  // 74: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	46,  // 75: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	64,  // 76: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	65,  // 77: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	46,  // 78: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	57,  // 79: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	66,  // 80: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	67,  // 81: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	68,  // 82: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	69,  // 83: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	21,  // 84: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	57,  // 85: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	70,  // 86: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	23,  // 87: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	58,  // 88: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	44,  // 89: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	46,  // 90: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	20,  // 91: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	61,  // 92: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	27,  // 93: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	71,  // 94: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	44,  // 95: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	58,  // 96: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	46,  // 97: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	66,  // 98: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	45,  // 99: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	53,  // 100: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	20,  // 101: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	59,  // 102: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	67,  // 103: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	19,  // 104: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	68,  // 105: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	44,  // 106: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	52,  // 107: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	44,  // 108: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	53,  // 109: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	46,  // 110: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	72,  // 111: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	46,  // 112: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	73,  // 113: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 114: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	44,  // 115: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	74,  // 116: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	117, // [117:117] is the sub-list for method output_type
+	117, // [117:117] is the sub-list for method input_type
+	117, // [117:117] is the sub-list for extension type_name
+	117, // [117:117] is the sub-list for extension extendee
+	0,   // [0:117] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -4708,6 +4918,8 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Erasure)(nil),
 		(*Record_ErasedRequests)(nil),
 		(*Record_Source)(nil),
+		(*Record_Ledger)(nil),
+		(*Record_Decision)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4715,7 +4927,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

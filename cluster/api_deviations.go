@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/node/deviations"
+	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// decisionPatience is how long a list of deviations waits for the newest decisions. A list with older ones is better than none.
+const decisionPatience = 2 * time.Second
+
+// deviationService describes this node to the code that makes the list of deviations.
+func (n *Node) deviationService() deviations.Service {
+	ask := func(ctx context.Context, req *spexv1.ListDeviationsRequest) (answers []*spexv1.ListDeviationsResponse, failures []*spexv1.ShardFailure) {
+		ctx, cancel := answerContext(ctx)
+		defer cancel()
+		if !stale(req.GetConsistency()) {
+			var refreshing sync.WaitGroup
+			defer refreshing.Wait()
+			refreshing.Go(func() {
+				short, cancel := context.WithTimeout(ctx, decisionPatience)
+				defer cancel()
+				if err := n.catalog.refresh(short); err != nil && !errors.Is(err, context.Canceled) {
+					n.log.Info("could not read the newest decisions about deviations: the list has those that this node knows", "error", err)
+				}
+			})
+		}
+		for _, a := range n.router.OnAll(ctx, stale(req.GetConsistency()), func() *peerv1.ForwardRequest {
+			return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Deviations{Deviations: req}}
+		}) {
+			if a.Err != nil {
+				failures = append(failures, &spexv1.ShardFailure{Shard: a.Shard, Error: api.ErrorDetail(a.Err)})
+			} else {
+				answers = append(answers, a.Resp.GetDeviations())
+			}
+		}
+		return answers, failures
+	}
+	return deviations.Service{Catalog: n.catalog.machine, Now: n.cfg.Now, Ask: ask, Propose: n.catalog.propose}
+}
+
+// ListDeviations returns what is wrong in a namespace, and what was not checked. It lists a shard that does not respond among the failures.
+func (n *Node) ListDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+	if n.catalog.machine.Cluster().Shards == 0 {
+		return nil, unavailable("this node does not have the catalog yet: try again, or ask another node")
+	}
+	resp := n.deviationService().List(ctx, req)
+	boundDeviations(resp)
+	return resp, nil
+}
+
+// MarkDeviations sets the state of deviations.
+func (n *Node) MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
+	if err := n.catalog.needLevel(ctx, feature.Triage, "the state of a deviation"); err != nil {
+		return nil, err
+	}
+	return n.deviationService().Mark(ctx, req)
+}
+
+// ListNamespaces lists the namespaces that have a specification.
+func (n *Node) ListNamespaces(ctx context.Context, _ *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error) {
+	if err := n.catalog.refresh(ctx); err != nil {
+		return nil, err
+	}
+	resp := &spexv1.ListNamespacesResponse{}
+	for _, name := range n.catalog.machine.Namespaces() {
+		info := &spexv1.NamespaceInfo{Name: name}
+		for _, v := range n.catalog.machine.Specs(name) {
+			info.Specs = append(info.Specs, v.Key.Name)
+		}
+		resp.Namespaces = append(resp.Namespaces, info)
+	}
+	return resp, nil
+}

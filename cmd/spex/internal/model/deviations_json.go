@@ -1,0 +1,93 @@
+package model
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/verdict/triage"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// ruleCountsJSON is a rule with what it found.
+type ruleCountsJSON struct {
+	Name      string `json:"name"`      // the name of the rule
+	Passed    uint64 `json:"passed"`    // steps that fulfilled it, or met its deadline
+	Broken    uint64 `json:"broken"`    // steps that broke it
+	Overdue   uint64 `json:"overdue"`   // deadlines that passed
+	Withdrawn uint64 `json:"withdrawn"` // those of them that a late step had met
+	Unchecked uint64 `json:"unchecked"` // steps at which it could not be checked
+}
+
+// triageJSON is the newest decision about a deviation.
+type triageJSON struct {
+	State     string        `json:"state"`      // what was decided: `open`, `known` or `fixed`
+	Owner     string        `json:"owner"`      // who answers for it
+	Note      string        `json:"note"`       // why
+	Principal string        `json:"principal"`  // who decided
+	Time      view.JSONTime `json:"time"`       // when that was
+	Until     view.JSONTime `json:"until"`      // when a known deviation is open again
+	ByVersion uint64        `json:"by_version"` // if nobody decided: the version since which the specification allows it; else 0
+}
+
+// occurrenceJSON is an instance that had a deviation.
+type occurrenceJSON struct {
+	Instance string        `json:"instance"` // its identifier
+	Seq      uint64        `json:"seq"`      // the step that deviated, or that opened the deadline
+	Time     view.JSONTime `json:"time"`     // when the cluster received or found it
+}
+
+// summaryJSON is the document of `spex deviations --summary`.
+type summaryJSON struct {
+	view.VerdictJSON
+	Deviations []deviationJSON `json:"deviations"` // as without --summary, but without the rules that are only unchecked
+}
+
+func triageToJSON(t *spexv1.Triage) *triageJSON {
+	if t == nil {
+		return nil
+	}
+	return &triageJSON{t.GetState(), t.GetOwner(), t.GetNote(), t.GetPrincipal(), view.TimeJSON(t.GetTime()), view.TimeJSON(t.GetUntil()), t.GetByVersion()}
+}
+
+// listToJSON converts the deviations of a response.
+func listToJSON(resp *spexv1.ListDeviationsResponse) []deviationJSON {
+	return cli.MapSlice(resp.GetList(), func(d *spexv1.DeviationInfo) deviationJSON {
+		out := deviationToJSON(d)
+		if d.GetRule() != "" {
+			out.asRule(resp, d.GetRule(), d.GetKind())
+		}
+		return out
+	})
+}
+
+// asRule gives an element the fields that released programs expect of a rule.
+func (d *deviationJSON) asRule(resp *spexv1.ListDeviationsResponse, name, kind string) {
+	c := triage.RuleCounts(resp.GetRules(), d.Spec, name)
+	d.Rule = &ruleCountsJSON{name, c.GetPassed(), c.GetBroken(), c.GetOverdue(), c.GetWithdrawn(), c.GetUnchecked()}
+	d.Verdict, d.Reason = view.VerdictName(client.VerdictOK), strings.ToUpper(kind)
+	d.FirstInstance, d.FirstTime, d.FirstEventTime, d.LastEventTime = "", view.JSONTime{}, view.JSONTime{}, view.JSONTime{}
+}
+
+// withUnchecked adds the rules that are only unchecked, which the document has had since there are rules.
+func withUnchecked(list []deviationJSON, resp *spexv1.ListDeviationsResponse) []deviationJSON {
+	for _, b := range resp.GetBlindSpots() {
+		listed := func(d deviationJSON) bool {
+			return d.Spec == b.GetSpec() && d.Rule != nil && d.Rule.Name == b.GetRule()
+		}
+		if b.GetKind() != triage.RuleUnchecked || slices.ContainsFunc(list, listed) {
+			continue
+		}
+		at := triage.RuleCounts(resp.GetRules(), b.GetSpec(), b.GetRule()).GetLastUncheckedTime()
+		d := deviationToJSON(&spexv1.DeviationInfo{
+			Kind: b.GetKind(), Title: b.GetText(), Where: b.GetWhere(), Spec: b.GetSpec(), SpecVersion: b.GetSpecVersion(), Transition: &typesv1.Transition{Action: b.GetAction()},
+			Explanation: b.GetExample().GetExplanation(), LastInstance: b.GetExample().GetInstance(), LastTime: at, LastStoredTime: at,
+		})
+		d.asRule(resp, b.GetRule(), b.GetKind())
+		list = append(list, d)
+	}
+	return list
+}

@@ -1,0 +1,103 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/lts/explain"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// ListDeviations reads the list of deviations. A server of an earlier release has none, so it is made here then, by the server's function.
+func ListDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+	req = proto.CloneOf(req)
+	req.Namespace, req.OnlyList = a.Namespace(), true
+	if err := api.CheckDeviations(req); err != nil {
+		return nil, cli.Usagef("%v", api.ErrorOf(err).Message)
+	}
+	resp, err := c.FindDeviations(ctx, req)
+	if errors.Is(err, client.ErrInvalidArgument) || err == nil && resp.GetSummary() == nil {
+		return listEarlier(ctx, c, req, a.Now())
+	}
+	return resp, err
+}
+
+// listEarlier makes the list of what a server of an earlier release has.
+func listEarlier(ctx context.Context, c *client.Client, req *spexv1.ListDeviationsRequest, now time.Time) (*spexv1.ListDeviationsResponse, error) {
+	resp, err := c.Deviations(ctx, req.GetSpec(), api.MaxDeviations)
+	if err != nil {
+		return nil, err
+	}
+	allowByName(ctx, c, resp.GetDeviations())
+	f := triage.Findings{Steps: resp.GetDeviations(), Overflow: resp.GetOverflow(), Rules: resp.GetRules(), Specs: map[string]triage.Spec{}}
+	f.TakeEarlier(resp.GetRules())
+	if resp.GetTruncated() && !resp.GetOnlyOverflow() {
+		f.BlindSpots = append(f.BlindSpots, &spexv1.BlindSpot{Kind: triage.Truncated})
+	}
+	specs, err := c.ListSpecifications(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range specs.GetSpecifications() {
+		if req.GetSpec() != "" && req.GetSpec() != s.GetName() {
+			f.Others = append(f.Others, s.GetName())
+			continue
+		}
+		def, version, err := c.GetSpecification(ctx, s.GetName(), 0)
+		if err != nil {
+			return nil, err
+		}
+		f.Specs[s.GetName()] = triage.Spec{Versions: []*triage.Version{{Number: version, Definition: def, Applied: s.GetAppliedAt().AsTime()}}}
+	}
+	triage.List(resp, req, f, now)
+	return resp, nil
+}
+
+// Gate returns the error of a command whose gates fail, or nil. The server has decided that.
+func Gate(s *spexv1.DeviationSummary, onDeviation, onUnchecked bool) error {
+	switch {
+	case onDeviation && s.GetGate() != "":
+		return cli.AnswerNo("%s", s.GetGate())
+	case onUnchecked && s.GetUncheckedGate() != "":
+		return cli.AnswerNo("%s", s.GetUncheckedGate())
+	}
+	return nil
+}
+
+// allowByName supplies a fact that the oldest servers leave open for a model with gaps: whether the
+// specification has exactly this transition. No other server calls a deviation with this reason unclear.
+func allowByName(ctx context.Context, c *client.Client, deviations []*spexv1.DeviationInfo) {
+	ctx, cancel := context.WithTimeout(ctx, SpecLookup)
+	defer cancel()
+	type specVersion struct {
+		spec    string
+		version uint64
+	}
+	known := map[specVersion][]*typesv1.Transition{}
+	for _, d := range deviations {
+		if d.Conformance != client.ConformanceUnclear || d.Reason != model.ReasonBaselineNotEquivalent || d.Grade != string(explain.CoverageGap) {
+			continue
+		}
+		v := specVersion{spec: d.Spec, version: d.SpecVersion}
+		if _, asked := known[v]; !asked {
+			s, _, _ := c.GetSpecification(ctx, v.spec, v.version) // without it the deviation stays unclear
+			known[v] = s.GetTransitions()
+		}
+		if slices.ContainsFunc(known[v], func(t *typesv1.Transition) bool {
+			return TransitionToJSON(t) == TransitionToJSON(d.Transition)
+		}) {
+			d.Allowed, d.Conformance = true, conformance.Of(conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: true})
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package view
+
+import (
+	"github.com/spexio/spex/cmd/spex/cli"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// VerdictJSON sums up the list of deviations, and what was not checked.
+type VerdictJSON struct {
+	Headline      string          `json:"headline"`       // all this in one line
+	Back          uint32          `json:"back"`           // deviations that have happened again after they were fixed
+	Open          uint32          `json:"open"`           // those that nobody has decided on
+	Known         uint32          `json:"known"`          // those that somebody answers for
+	Fixed         uint32          `json:"fixed"`          // those that have not happened since they were fixed
+	Gate          *string         `json:"gate"`           // why --fail-on-deviation fails; null if it passes
+	UncheckedGate *string         `json:"unchecked_gate"` // why --fail-on-unchecked fails; null if it passes
+	Checked       []checkedJSON   `json:"checked"`        // by specification
+	BlindSpots    []blindSpotJSON `json:"blind_spots"`    // what was not checked
+}
+
+// checkedJSON says how much of a specification was checked.
+type checkedJSON struct {
+	Spec         string   `json:"spec"`           // empty for the held steps of the namespace
+	Steps        uint64   `json:"steps"`          // the steps in the time that was asked for
+	Instances    uint64   `json:"instances"`      // the instances of all time
+	LastStepTime JSONTime `json:"last_step_time"` // when the cluster received the last step
+}
+
+// blindSpotJSON is something that was not checked.
+type blindSpotJSON struct {
+	Kind  string `json:"kind"`  // see the page on deviations
+	Spec  string `json:"spec"`  // empty if it is about the namespace
+	Rule  string `json:"rule"`  // empty unless it is about a rule
+	Text  string `json:"text"`  // what was not checked, in a sentence
+	Why   string `json:"why"`   // for an unchecked rule: the newest case of the most frequent reason
+	Count uint64 `json:"count"` // how many were not checked; 0 if that does not apply
+	Total uint64 `json:"total"` // of how many
+}
+
+// VerdictToJSON converts what stands beside the list of a response.
+func VerdictToJSON(resp *spexv1.ListDeviationsResponse) VerdictJSON {
+	s := resp.GetSummary()
+	return VerdictJSON{
+		Headline: s.GetHeadline(), Back: s.GetBack(), Open: s.GetOpen(), Known: s.GetKnown(), Fixed: s.GetFixed(),
+		Gate: cli.Optional(s.GetGate()), UncheckedGate: cli.Optional(s.GetUncheckedGate()),
+		Checked: cli.MapSlice(resp.GetChecked(), func(c *spexv1.Checked) checkedJSON {
+			return checkedJSON{c.GetSpec(), c.GetSteps(), c.GetInstances(), TimeJSON(c.GetLastStepTime())}
+		}),
+		BlindSpots: cli.MapSlice(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) blindSpotJSON {
+			return blindSpotJSON{b.GetKind(), b.GetSpec(), b.GetRule(), b.GetText(), b.GetExample().GetExplanation(), b.GetCount(), b.GetTotal()}
+		}),
+	}
+}

@@ -1,0 +1,128 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/look"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+var stateStyles = map[string]cli.Style{triage.Back: cli.Bad, triage.Open: cli.Warn, triage.Fixed: cli.Good}
+
+// DrawDeviations writes the list, what was not checked, and the line that sums up both.
+func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse, showSpec bool) {
+	if len(resp.GetList()) > 0 {
+		header := []string{"ID", "STATE", "DEVIATION", "COUNT", "SPEC", "LAST TIME"}
+		if !showSpec {
+			header = slices.Delete(header, 4, 5)
+		}
+		t := cli.NewTable(header...)
+		t.Fit = p.Width
+		for _, d := range resp.GetList() {
+			row := []any{d.GetId(), cli.Cell{Text: d.GetState(), Style: stateStyles[d.GetState()]}, DeviationTitle(d), d.GetCount(), cmp.Or(d.GetSpec(), "-"), showLast(d)}
+			if !showSpec {
+				row = slices.Delete(row, 4, 5)
+			}
+			t.Row(row...)
+			if d.GetState() == triage.Open || d.GetState() == triage.Back {
+				AddNotes(t, DeviationNotes(d, resp)...)
+			}
+			AddNotes(t, ShowTriage(d))
+		}
+		t.Write(w, p)
+		cli.Println(w, "")
+	}
+	if len(resp.GetBlindSpots()) > 0 && !resp.GetSummary().GetNothingChecked() {
+		t := cli.NewTable("NOT CHECKED", "WHAT")
+		t.Fit = p.Width
+		for _, b := range resp.GetBlindSpots() {
+			t.Row(cmp.Or(b.GetSpec(), "-"), b.GetText())
+			AddNotes(t, b.GetExample().GetExplanation())
+		}
+		t.Write(w, p)
+		cli.Println(w, "")
+	}
+	cli.Println(w, Headline(resp))
+}
+
+// DeviationTitle says what deviates, and for a step how badly.
+func DeviationTitle(d *spexv1.DeviationInfo) string {
+	if t := d.GetTransition(); d.GetKind() == triage.Step {
+		return d.GetConformance() + ": " + ShowTransition(t.GetFrom(), t.GetAction(), t.GetTo())
+	}
+	return d.GetTitle()
+}
+
+func showLast(d *spexv1.DeviationInfo) string {
+	if d.GetLastTime() == nil {
+		return "unknown"
+	}
+	return cli.ShowSecond(Happened(TimeJSON(d.GetLastEventTime()), TimeJSON(d.GetLastTime())))
+}
+
+// DeviationNotes returns why a deviation is listed, and who had it. Some may be empty.
+func DeviationNotes(d *spexv1.DeviationInfo, resp *spexv1.ListDeviationsResponse) []string {
+	notes := []string{d.GetExplanation()}
+	if d.GetRunViolation().GetWhileLearning() {
+		notes = append(notes, "the model was learning, and has learned the step")
+	}
+	if c := look.Consequences(d); c.Count > 0 {
+		notes = append(notes, c.String())
+	}
+	switch first := Happened(TimeJSON(d.GetFirstEventTime()), TimeJSON(d.GetFirstTime())); {
+	case d.GetCount() > 1 && d.GetFirstInstance() != "" && d.GetFirstInstance() != d.GetLastInstance():
+		notes = append(notes, fmt.Sprintf("first by %s at %s, last by %s", d.GetFirstInstance(), cli.ShowSecond(first), d.GetLastInstance()))
+	case d.GetLastInstance() != "" && (d.GetKind() == triage.Step || d.GetKind() == triage.Lost): // the other explanations name it
+		notes = append(notes, "by "+d.GetLastInstance())
+	}
+	notes = append(notes, ShowArrival(TimeJSON(d.GetLastEventTime()), TimeJSON(d.GetLastTime())))
+	if n := d.GetWithdrawn(); n > 0 {
+		notes = append(notes, "not counted: "+cli.Plural(n, "withdrawn finding"))
+	}
+	for _, c := range resp.GetChecked() {
+		if c.GetSpec() == d.GetSpec() && d.GetSpecVersion() != 0 && c.GetSpecVersion() != d.GetSpecVersion() {
+			notes = append(notes, fmt.Sprintf("last in version %d, which is not the newest", d.GetSpecVersion()))
+		}
+	}
+	return notes
+}
+
+// ShowTriage says who decided what about a deviation, or returns "".
+func ShowTriage(d *spexv1.DeviationInfo) string {
+	t := d.GetTriage()
+	if t == nil {
+		return ""
+	}
+	text := fmt.Sprintf("marked %s at %s", t.GetState(), cli.ShowSecond(t.GetTime().AsTime()))
+	if t.GetByVersion() != 0 {
+		text = fmt.Sprintf("allowed since version %d", t.GetByVersion())
+	}
+	if t.GetUntil() != nil {
+		text += " until " + cli.ShowSecond(t.GetUntil().AsTime())
+	}
+	if t.GetOwner() != "" {
+		text += " for " + t.GetOwner()
+	}
+	if t.GetNote() != "" {
+		text += ": " + t.GetNote()
+	}
+	if d.GetState() == triage.Back {
+		text = "it has happened again since it was " + text
+	}
+	return text
+}
+
+// Headline returns the line that sums up a list, as a sentence.
+func Headline(resp *spexv1.ListDeviationsResponse) string {
+	line := resp.GetSummary().GetHeadline()
+	if strings.HasSuffix(line, "?") {
+		return line
+	}
+	return line + "."
+}

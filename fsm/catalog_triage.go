@@ -1,0 +1,126 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tidwall/btree"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// MaxDecisions bounds the deviations of a cluster whose state somebody has set.
+const MaxDecisions = 20_000
+
+// decisions has the newest decision about each deviation, and when each specification was last deleted. The messages are never changed.
+type decisions struct {
+	*btree.BTreeG[*statev1.Decision]
+}
+
+func newDecisions() decisions {
+	return decisions{newTree(func(a, b *statev1.Decision) bool {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Id, b.Id)) < 0
+	})}
+}
+
+// makeRoom forgets the oldest decisions that do not hold a deviation as known, so that those of next fit. Their deviations read as
+// open again. If there are too few, it changes nothing and returns false.
+func (all decisions) makeRoom(next []*statev1.Decision, now int64) bool {
+	if all.Len()+len(next) <= MaxDecisions {
+		return true
+	}
+	after := all.Copy()
+	for _, d := range next {
+		after.Delete(d)
+	}
+	spare := slices.DeleteFunc(after.Items(), func(d *statev1.Decision) bool {
+		return d.Id == "" || d.State == "known" && (d.Until == 0 || d.Until > now)
+	})
+	over := max(after.Len()+len(next)-MaxDecisions, 0)
+	if over > len(spare) {
+		return false
+	}
+	slices.SortStableFunc(spare, func(a, b *statev1.Decision) int { return cmp.Compare(a.Time, b.Time) })
+	for _, d := range spare[:over] {
+		all.Delete(d)
+	}
+	return true
+}
+
+// erase takes identifiers out of the notes.
+func (all decisions) erase(e eraser) {
+	for _, d := range all.Items() {
+		if d.Namespace == e.namespace && e.text(d.Note) != d.Note {
+			d = proto.CloneOf(d)
+			d.Note = e.text(d.Note)
+			all.Set(d)
+		}
+	}
+}
+
+// applyMark stores decisions about deviations. Only shards know which deviations there are, so the node that proposes has asked them.
+func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) Result {
+	if c.level < feature.Triage {
+		return Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.level, feature.UpgradeAll)}
+	}
+	for _, d := range m.GetDecisions() {
+		switch {
+		case d.GetId() == "":
+			return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a decision names no deviation")
+		case len(d.GetOwner()) > MaxOwnerBytes || len(d.GetNote()) > MaxReasonBytes:
+			return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the note at most %d", MaxOwnerBytes, MaxReasonBytes)
+		}
+	}
+	if !c.decisions.makeRoom(m.GetDecisions(), c.now) {
+		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
+	}
+	for _, d := range m.GetDecisions() {
+		d = proto.CloneOf(d)
+		d.Principal, d.Time = principal, c.now
+		c.decisions.Set(d)
+	}
+	return c.done(0, len(m.GetDecisions()) > 0)
+}
+
+// noteOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
+func (c *Catalog) noteOldDeletions() {
+	c.specs.Scan(func(v *specVersion) bool {
+		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.now}
+		if _, noted := c.decisions.Get(d); noted || !v.deleted {
+			return true
+		}
+		all := c.versions(d.Namespace, d.Spec)
+		for _, later := range all {
+			if !later.deleted && later.key.Version >= firstOf(all) {
+				d.Time = min(d.Time, later.appliedAt)
+			}
+		}
+		c.decisions.Set(d)
+		return true
+	})
+}
+
+// Decision returns the newest decision about a deviation, or nil. For an empty id, its time is when the specification was last deleted.
+// The caller must not change the message.
+func (c *Catalog) Decision(namespace, spec, id string) *statev1.Decision {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	d, _ := c.decisions.Get(&statev1.Decision{Namespace: namespace, Spec: spec, Id: id})
+	return d
+}
+
+// Versions lists the versions of a specification since it was last deleted, the most recently applied first.
+func (c *Catalog) Versions(namespace, name string) (list []SpecView) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, v := range c.versions(namespace, name) {
+		if v.deleted {
+			break
+		}
+		list = append(list, c.specView(v))
+	}
+	return list
+}

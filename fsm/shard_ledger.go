@@ -1,0 +1,82 @@
+package fsm
+
+import (
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// firstLedger returns the ledger of a shard that has had none, as far as its reports and counts tell.
+func (s *Shard) firstLedger() ledger.Ledger {
+	l := ledger.New()
+	_ = s.reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
+		l.TakeOld(r)
+		return nil
+	})
+	for _, p := range s.sortedSpecs() {
+		l.Complete(p.key.Proto(), p.definition.GetRules(), p.ruleCounts)
+	}
+	return l
+}
+
+// retireInto leaves to a ledger what deviated in a version that the shard drops. It is no less wrong because its instances are gone.
+func (p *specState) retireInto(l ledger.Ledger) {
+	l.Retire(p.key.Namespace, p.key.Name, p.key.Version)
+	key := func(t model.Transition) ledger.Key {
+		return ledger.Key{Namespace: p.key.Namespace, Spec: p.key.Name, Kind: ledger.Step, Transition: t}
+	}
+	p.deviations.Scan(func(d *deviation) bool {
+		if c := p.listedAs(d); c != conformance.New {
+			first := &statev1.ReportRecord{Spec: p.key.Proto(), Step: d.first.Proto(), Time: d.firstAt, EventTime: d.firstEvent}
+			last := &statev1.ReportRecord{
+				Spec: first.Spec, Step: d.last.Proto(), Time: d.lastAt, EventTime: d.lastEvent, Judgement: &typesv1.Judgement{Explanation: d.explanation},
+			}
+			l.Add(ledger.Entry{Key: key(d.t), Count: d.count, Last: d.lastStored(), Conformance: c, First: first, Recent: []*statev1.ReportRecord{last}, Course: d.course})
+		}
+		return true
+	})
+	if n := p.overflow.GetForbiddenSteps() + p.overflow.GetUnclearSteps(); n > 0 {
+		l.Add(ledger.Entry{Key: key(model.Transition{}), Count: n, Last: p.overflow.GetLastStoredTime(), Conformance: conformance.Forbidden})
+	}
+}
+
+// Ledger returns what the shard has counted in a namespace besides Deviations, for one specification unless spec is empty. It also has
+// the lost steps that may have been meant for any. The caller must not change the entries. complete is false until the shard has
+// reached the feature level at which it counts timeouts.
+func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complete bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	l, complete := s.ledger, s.level >= feature.Ledger
+	if !complete {
+		l = s.firstLedger()
+	}
+	for _, e := range l.Of(namespace, "") {
+		if spec == "" || e.Spec == spec || e.Spec == "" {
+			entries = append(entries, e)
+		}
+	}
+	return append(entries, l.Of("", "")...), complete
+}
+
+// Unjudged returns how many steps of a namespace await a verdict, by specification, and how many wait for their causes.
+func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	pending = map[string]uint64{}
+	s.awaiting.Scan(func(w *awaitingStep) bool {
+		if w.spec.Namespace == namespace {
+			pending[w.spec.Name]++
+		}
+		return true
+	})
+	s.held.Scan(func(h *heldSteps) bool {
+		if h.key.Namespace == namespace {
+			held += uint64(len(h.steps))
+		}
+		return true
+	})
+	return pending, held
+}

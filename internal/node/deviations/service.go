@@ -1,0 +1,159 @@
+// Package deviations responds to the requests about the list of deviations, for a node of a cluster and for the manager in process.
+// OfShard reads one shard. Service gathers all shards, joins them with the catalog, and leaves the list itself to package triage.
+package deviations
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/triage"
+	"github.com/spexio/spex/internal/wire/callctx"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Service responds to requests that the caller has validated. Its fields are all that this needs.
+type Service struct {
+	Catalog *fsm.Catalog
+	Now     func() time.Time
+	// Ask returns what OfShard says on each shard that responds. Afterwards Catalog is as new as the request wants it, if it can be.
+	Ask func(context.Context, *spexv1.ListDeviationsRequest) ([]*spexv1.ListDeviationsResponse, []*spexv1.ShardFailure)
+	// Propose has the catalog apply a command, and returns once Catalog shows the effect.
+	Propose func(context.Context, *statev1.Command) (*fsm.CatalogResult, error)
+}
+
+// List returns the deviations that a request asks for, and what was not checked.
+func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *spexv1.ListDeviationsResponse {
+	now, namespace := s.Now(), req.GetNamespace()
+	req = proto.CloneOf(req)
+	req.Periods = triage.Periods(req, now)
+	answers, failures := s.Ask(ctx, req)
+	resp, limits := &spexv1.ListDeviationsResponse{Failures: failures}, callctx.LimitsFrom(ctx)
+
+	var f triage.Findings
+	for _, a := range answers {
+		if a.GetSummary() == nil {
+			f.TakeEarlier(a.GetRules())
+		}
+		if a.GetTruncated() {
+			resp.Truncated, f.BlindSpots = true, append(f.BlindSpots, &spexv1.BlindSpot{Kind: triage.Truncated})
+		}
+		f.Parts, f.Checked, f.BlindSpots = append(f.Parts, a.GetList()...), append(f.Checked, a.GetChecked()...), append(f.BlindSpots, a.GetBlindSpots()...)
+	}
+	hidden := func(spec string, version uint64, last *timestamppb.Timestamp) bool {
+		return !limits.Allow(namespace, spec) || s.deletedSince(fsm.SpecKey{Namespace: namespace, Name: spec, Version: version}, api.UnixNanos(last))
+	}
+	hiddenPart := func(d *spexv1.DeviationInfo) bool {
+		return hidden(d.GetSpec(), d.GetSpecVersion(), d.GetLastStoredTime())
+	}
+	f.Steps, f.Parts = slices.DeleteFunc(api.MergeDeviations(answers, req), hiddenPart), slices.DeleteFunc(f.Parts, hiddenPart)
+	f.Overflow = slices.DeleteFunc(api.MergeOverflow(answers), func(o *spexv1.DeviationOverflow) bool {
+		return hidden(o.GetSpec(), o.GetSpecVersion(), o.GetLastStoredTime())
+	})
+	f.Rules = slices.DeleteFunc(api.MergeRules(answers, req), func(r *spexv1.RuleInfo) bool {
+		return hidden(r.GetSpec(), r.GetSpecVersion(), r.GetCounts().GetLastViolationTime()) && hidden(r.GetSpec(), r.GetSpecVersion(), r.GetCounts().GetLastUncheckedTime())
+	})
+	f.Checked = slices.DeleteFunc(f.Checked, func(c *spexv1.Checked) bool { return !limits.Allow(namespace, c.GetSpec()) })
+	for _, d := range f.Steps {
+		api.Note(s.Catalog, fsm.SpecKey{Namespace: namespace, Name: d.GetSpec(), Version: d.GetSpecVersion()}, d)
+	}
+	s.addSpecs(ctx, &f, req)
+	triage.List(resp, req, f, now)
+
+	if resp.Rules = f.Rules; !req.GetOnlyList() {
+		resp.Deviations = api.SelectDeviations(f.Steps, req)
+		resp.Truncated = resp.Truncated || len(resp.Deviations) == int(req.GetLimit()) && len(f.Steps) > len(resp.Deviations)
+		for _, d := range resp.Deviations {
+			d.Course = nil
+		}
+	}
+	api.SetOverflow(resp, f.Overflow)
+	return resp
+}
+
+// deletedSince reports whether a version was deleted after a time. Its instances keep running, and what they do afterwards counts.
+func (s Service) deletedSince(key fsm.SpecKey, at int64) bool {
+	if key.Version != 0 && !s.Catalog.Deleted(key) {
+		return false
+	}
+	if deletion := s.Catalog.Decision(key.Namespace, key.Name, ""); deletion != nil {
+		return at <= deletion.GetTime()
+	}
+	// Below feature.Triage, the catalog only knows when the specification was applied again.
+	later := s.Catalog.Versions(key.Namespace, key.Name)
+	return key.Version != 0 && (len(later) == 0 || at < later[len(later)-1].AppliedAt.UnixNano())
+}
+
+// addSpecs adds what the catalog has of the specifications of a request, and of those that have deviated and are deleted.
+func (s Service) addSpecs(ctx context.Context, f *triage.Findings, req *spexv1.ListDeviationsRequest) {
+	namespace, limits := req.GetNamespace(), callctx.LimitsFrom(ctx)
+	f.Specs = map[string]triage.Spec{}
+	add := func(name string) {
+		if _, done := f.Specs[name]; done {
+			return
+		}
+		one := triage.Spec{Decision: func(id string) *statev1.Decision { return s.Catalog.Decision(namespace, name, id) }}
+		for _, v := range s.Catalog.Versions(namespace, name) {
+			learning := v.Model.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && !lookup.Judges(v.Definition)
+			one.Versions = append(one.Versions, &triage.Version{Number: v.Key.Version, Definition: v.Definition, Applied: v.AppliedAt, Learning: learning})
+		}
+		f.Specs[name] = one
+	}
+	for _, v := range s.Catalog.Specs(namespace) {
+		if name := v.Key.Name; limits.Allow(namespace, name) && cmp.Or(req.GetSpec(), name) == name {
+			add(name)
+		} else if limits.Allow(namespace, name) {
+			f.Others = append(f.Others, name)
+		}
+	}
+	for _, d := range slices.Concat(f.Steps, f.Parts) {
+		add(d.GetSpec())
+	}
+}
+
+// Mark sets the state of deviations.
+func (s Service) Mark(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
+	ask := &spexv1.ListDeviationsRequest{
+		Namespace: req.GetNamespace(), Ids: req.GetIds(), OnlyList: true, Limit: api.MaxDeviations, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE,
+	}
+	before := s.List(ctx, ask)
+	if n := len(before.GetFailures()); n > 0 { // what they have would seem to have come back
+		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s did not respond, so nothing is marked: see 'spex cluster status', and try again", wording.Count(n, "shard"))
+	}
+	for _, id := range req.GetIds() {
+		if !slices.ContainsFunc(before.GetList(), func(d *spexv1.DeviationInfo) bool { return d.GetId() == id }) {
+			return nil, fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+				"the namespace %q has no deviation %s that you may mark, so nothing is marked: 'spex deviations' lists the ids", req.GetNamespace(), id)
+		}
+	}
+	mark := &statev1.MarkDeviations{}
+	for _, d := range before.GetList() {
+		t := d.GetTriage()
+		if d.GetState() == req.GetState() && t.GetOwner() == req.GetOwner() && t.GetNote() == req.GetNote() && proto.Equal(t.GetUntil(), req.GetUntil()) {
+			continue
+		}
+		decision := &statev1.Decision{
+			Namespace: req.GetNamespace(), Spec: d.GetSpec(), Id: d.GetId(), State: req.GetState(), Owner: req.GetOwner(), Note: req.GetNote(), Until: api.UnixNanos(req.GetUntil()),
+		}
+		decision.SeenCount, decision.SeenTime = triage.Seen(d)
+		mark.Decisions = append(mark.Decisions, decision)
+	}
+	if len(mark.Decisions) == 0 {
+		return &spexv1.MarkDeviationsResponse{Deviations: before.GetList()}, nil
+	}
+	res, err := s.Propose(ctx, &statev1.Command{Kind: &statev1.Command_MarkDeviations{MarkDeviations: mark}})
+	if err != nil {
+		return nil, err
+	}
+	return &spexv1.MarkDeviationsResponse{Deviations: s.List(ctx, ask).GetList(), Changed: true, CatalogIndex: res.Index}, nil
+}

@@ -1,0 +1,206 @@
+package deviations
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/triage"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// OfShard returns what one shard has for a request. It does not apply the limit: a deviation that is rare here may be frequent
+// on other shards. The catalog may be a little old.
+func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest, now time.Time) *spexv1.ListDeviationsResponse {
+	resp := &spexv1.ListDeviationsResponse{Deviations: api.Deviations(shard, req), Overflow: api.Overflow(shard, req), Rules: api.Rules(shard, req)}
+	if req.GetPeriods() == nil { // a node of an earlier release asks
+		return resp
+	}
+	r := reader{shard: shard, req: req, checked: map[string]*spexv1.Checked{}}
+	resp.Summary = &spexv1.DeviationSummary{} // tells this response from that of an earlier release
+	entries, complete := shard.Ledger(req.GetNamespace(), req.GetSpec())
+	if !complete {
+		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Upgrade})
+	}
+	for _, e := range entries {
+		switch {
+		case req.GetSpecVersion() != 0 && req.GetSpecVersion() != e.Version:
+		case e.Kind != ledger.Unchecked:
+			resp.List = append(resp.List, r.part(e))
+		case len(e.Recent) > 0:
+			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{
+				Kind: triage.RuleUnchecked, Spec: e.Spec, SpecVersion: e.Version, Rule: e.Rule, Count: e.Count, Example: r.occurrence(e.Recent[0]), Action: e.Recent[0].GetFinding().GetAction(),
+			})
+		}
+	}
+	r.count(catalog, resp, now)
+	resp.Checked = slices.Collect(maps.Values(r.checked))
+	return resp
+}
+
+// reader reads a shard for one request.
+type reader struct {
+	shard   *fsm.Shard
+	req     *spexv1.ListDeviationsRequest
+	checked map[string]*spexv1.Checked
+}
+
+func (r reader) part(e *ledger.Entry) *spexv1.DeviationInfo {
+	d := triage.Part(e.Key)
+	last := e.Last
+	if e.Withdrawn > 0 {
+		last = cmp.Or(e.Course.End(last), last)
+	}
+	d.Count, d.Withdrawn, d.Course, d.LastTime, d.LastStoredTime = e.Count, e.Withdrawn, triage.Spread(e.Course, r.req.GetPeriods()), triage.Timestamp(last), triage.Timestamp(last)
+	if e.Kind == ledger.Lost {
+		lost := &statev1.ReportRecord{Kind: e.Kind, Transition: d.Transition, Lost: &statev1.LostStepRecord{Reason: d.LossReason}}
+		d.Explanation = api.Report(0, lost).GetExplanation()
+	}
+	if e.Namespace != r.req.GetNamespace() { // the steps for which there was no room, of all namespaces
+		return d
+	}
+	if f := e.First; f != nil {
+		d.FirstInstance, d.FirstTime, d.FirstEventTime = f.GetStep().GetKey().GetId(), triage.Timestamp(f.GetTime()), happened(f)
+	}
+	for _, report := range e.Recent {
+		o := r.occurrence(report)
+		o.Explanation = cmp.Or(o.Explanation, d.Explanation)
+		d.Occurrences = append(d.Occurrences, o)
+		if e.Rule != "" && d.Transition == nil {
+			d.Transition = &typesv1.Transition{Action: report.GetFinding().GetAction()}
+		}
+	}
+	if d.Kind == triage.Step && len(d.Occurrences) > 0 {
+		o := d.Occurrences[0]
+		d.Conformance, d.LastInstance, d.LastEventTime, d.Explanation = e.Conformance, o.Instance, o.EventTime, o.Explanation
+		if proof := e.Recent[0].GetRunViolation(); proof != nil {
+			d.RunViolation = r.shard.RunViolation(fsm.SpecKeyOf(e.Recent[0].GetSpec()), proof)
+			d.Explanation = d.RunViolation.GetExplanation()
+		}
+	}
+	return d
+}
+
+func (r reader) occurrence(report *statev1.ReportRecord) *spexv1.Occurrence {
+	o := &spexv1.Occurrence{
+		Instance: report.GetStep().GetKey().GetId(), Seq: report.GetStep().GetSeq(), Time: triage.Timestamp(report.GetTime()), EventTime: happened(report),
+		Explanation: report.GetJudgement().GetExplanation(), Withdrawn: report.GetFinding().GetWithdrawn(),
+	}
+	if report.GetFinding() != nil {
+		o.Explanation = r.shard.Finding(report).GetExplanation()
+	} else if report.GetKind() == ledger.Timeout {
+		o.Explanation = fmt.Sprintf("%q took no further step in time after step %d.", o.Instance, o.Seq)
+	}
+	return o
+}
+
+// happened returns the event time of a report. That of a missed deadline is about the step which opened it, so it is left out.
+func happened(report *statev1.ReportRecord) *timestamppb.Timestamp {
+	if report.GetDeadline() != 0 {
+		return nil
+	}
+	return triage.Timestamp(report.GetEventTime())
+}
+
+func (r reader) of(name string) *spexv1.Checked {
+	if r.checked[name] == nil {
+		r.checked[name] = &spexv1.Checked{Spec: name}
+	}
+	return r.checked[name]
+}
+
+// count finds out how much the shard has checked. The tallies have the steps that were ok, and the deviations all others.
+func (r reader) count(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, now time.Time) {
+	namespace, ranged := r.req.GetNamespace(), r.req.GetSince() != nil || r.req.GetUntil() != nil
+	add := func(name, action string, all, inTime uint64, last int64) {
+		c := r.of(name)
+		if c.LastStepTime = triage.Timestamp(max(api.UnixNanos(c.LastStepTime), last)); action == spec.Initialisation {
+			c.Instances += all
+		}
+		if !ranged {
+			c.Steps += all
+		} else if last >= api.UnixNanos(r.req.GetSince()) {
+			c.Steps += inTime
+		}
+	}
+	for _, v := range catalog.Specs(namespace) {
+		if first := v.Key; cmp.Or(r.req.GetSpec(), first.Name) == first.Name {
+			first.Version = catalog.FirstVersion(first)
+			for _, t := range r.shard.Tallies(first, ranged, now) {
+				if action := t.GetTransition().GetAction(); action != spec.Internal {
+					add(first.Name, action, t.GetCount(), r.inTime(t, now), t.GetLastTime())
+				}
+			}
+		}
+	}
+	for _, d := range slices.Concat(resp.Deviations, resp.List) {
+		all, last := triage.Seen(d)
+		counted := d.Kind == "" || d.SpecVersion == 0 && (d.Kind == triage.Step || d.Kind == triage.Unlisted)
+		if counted && !catalog.Deleted(fsm.SpecKey{Namespace: namespace, Name: d.Spec, Version: d.SpecVersion}) {
+			var inTime int64
+			for _, n := range d.Course {
+				inTime += n
+			}
+			add(d.Spec, d.GetTransition().GetAction(), all, uint64(max(inTime, 0)), last)
+		}
+	}
+	for _, o := range resp.Overflow {
+		add(o.Spec, "", o.Steps, 0, api.UnixNanos(o.LastStoredTime))
+	}
+
+	live := map[string]uint64{}
+	for _, s := range r.shard.CountStates(namespace, r.req.GetSpec()) {
+		c := r.of(s.Spec.Name)
+		live[c.Spec] += uint64(s.Instances)
+		if c.Instances = max(c.Instances, live[c.Spec]); s.Overdue > 0 { // an adopted instance has no initialisation
+			if c.Overdue == nil {
+				c.Overdue = map[string]uint64{}
+			}
+			c.Overdue[s.State] += uint64(s.Overdue)
+		}
+	}
+	pending, held := r.shard.Unjudged(namespace)
+	for name, n := range pending {
+		if cmp.Or(r.req.GetSpec(), name) == name {
+			r.of(name).Pending = n
+		}
+	}
+	if held > 0 {
+		r.of("").Held = held
+	}
+}
+
+// inTime returns how many steps of a tally came in the time of the request. It is exact to the minute for the last day, and to the
+// hour for the last 30 days. Of earlier steps it only knows whether all came in that time.
+func (r reader) inTime(t *statev1.Tally, now time.Time) (n uint64) {
+	since, until := api.UnixNanos(r.req.GetSince()), cmp.Or(api.UnixNanos(r.req.GetUntil()), math.MaxInt64)
+	if t.GetFirstTime() >= since && t.GetLastTime() <= until {
+		return t.GetCount()
+	} else if t.GetFirstTime() > until {
+		return 0
+	}
+	series, unit := t.GetHours(), int64(time.Hour)
+	if since > now.Add(-23*time.Hour).UnixNano() {
+		series, unit = t.GetMinutes(), int64(time.Minute)
+	}
+	for i := 0; i+1 < len(series); i += 2 {
+		if at := int64(series[i]); at >= since/unit && at <= until/unit {
+			n += uint64(series[i+1])
+		}
+	}
+	if within := func(at int64) bool { return at >= since && at <= until }; within(t.GetFirstTime()) || within(t.GetLastTime()) {
+		return max(n, 1)
+	}
+	return n
+}

@@ -1,0 +1,181 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// The kinds of entries.
+const (
+	Step      = typesv1.ReportKind_REPORT_KIND_DEVIATION
+	Timeout   = typesv1.ReportKind_REPORT_KIND_TIMEOUT
+	Lost      = typesv1.ReportKind_REPORT_KIND_LOST_STEP
+	Broken    = typesv1.ReportKind_REPORT_KIND_RULE_BROKEN
+	Overdue   = typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE
+	Unchecked = typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED
+)
+
+// maxRecent is how many findings an entry keeps, and how many withdrawals.
+const maxRecent = 5
+
+// Key is what the reports of an entry have in common. Without a transition and a rule, it stands for those that had no room.
+type Key struct {
+	Namespace, Spec string
+	// Version is 0 for the versions that are retired.
+	Version uint64
+	Kind    typesv1.ReportKind
+	// Transition has only the action of a lost step, and only the state of a timeout, as From.
+	Transition model.Transition
+	Rule       string
+	// Reason is why a step was lost, or why a rule was not checked.
+	Reason int32
+}
+
+func (k Key) compare(o Key) int {
+	if c := cmp.Or(cmp.Compare(k.Namespace, o.Namespace), cmp.Compare(k.Spec, o.Spec), cmp.Compare(k.Version, o.Version), cmp.Compare(k.Kind, o.Kind)); c != 0 {
+		return c
+	}
+	return cmp.Or(cmp.Compare(k.Rule, o.Rule), model.Compare(k.Transition, o.Transition), cmp.Compare(k.Reason, o.Reason))
+}
+
+// KeyOf returns the entry that a report is about. It returns false for a report that is about no deviation and no unchecked rule.
+func KeyOf(r *statev1.ReportRecord) (Key, bool) {
+	k := Key{Namespace: r.GetSpec().GetNamespace(), Spec: r.GetSpec().GetName(), Version: r.GetSpec().GetVersion(), Kind: r.GetKind()}
+	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
+		k.Kind = r.GetFinding().GetKind()
+	}
+	switch k.Kind {
+	case Step, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION:
+		t := r.GetTransition()
+		if r.GetOrigin().GetDeviates() {
+			t = r.GetOrigin().GetTransition()
+		}
+		k.Kind, k.Transition = Step, transitionOf(t)
+	case Timeout:
+		k.Transition.From = r.GetState()
+	case Lost:
+		k.Transition.Action, k.Reason = r.GetTransition().GetAction(), int32(r.GetLost().GetReason())
+	case Broken, Overdue:
+		k.Rule = r.GetFinding().GetRule()
+	case Unchecked:
+		k.Rule, k.Reason = r.GetFinding().GetRule(), int32(r.GetFinding().GetReason())
+	default:
+		return k, false
+	}
+	return k, true
+}
+
+func transitionOf(t *typesv1.Transition) model.Transition {
+	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
+}
+
+// Entry counts the reports with one key. An entry in a ledger is never changed, and neither are its reports.
+type Entry struct {
+	Key
+	// Count includes the findings that were withdrawn. After a split, Withdrawn may be higher: the parent has counted them.
+	Count, Withdrawn uint64
+	// Last is when the newest one was stored, in Unix nanoseconds.
+	Last int64
+	// Conformance is the worst one of the steps, for the kind Step.
+	Conformance string
+	// First may be nil, and lacks its instance if it was withdrawn.
+	First *statev1.ReportRecord
+	// Recent has the newest findings, and the newest withdrawals of findings that are not among them; the newest first.
+	Recent []*statev1.ReportRecord
+	Course Course
+}
+
+// entryOf returns the entry for one report. It keeps what explains the report, and not the data of its step.
+func entryOf(k Key, r *statev1.ReportRecord) Entry {
+	kept := &statev1.ReportRecord{
+		Time: r.Time, Kind: r.Kind, Spec: r.Spec, Step: r.Step, EventTime: r.EventTime, Deadline: r.Deadline, Finding: r.Finding, RunViolation: r.RunViolation,
+	}
+	if r.GetFinding().GetWithdrawn() {
+		return Entry{Key: k, Withdrawn: 1, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: period{minuteOf(min(r.Deadline, r.Time)), -1}}}
+	}
+	return Entry{Key: k, Count: 1, Last: r.Time, First: kept, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: period{minuteOf(r.Time), 1}}}
+}
+
+// plus returns the sum of two entries, with the key of the first.
+func (e Entry) plus(o Entry) *Entry {
+	e.Count, e.Withdrawn, e.Last = e.Count+o.Count, e.Withdrawn+o.Withdrawn, max(e.Last, o.Last)
+	e.Conformance = conformance.Worse(e.Conformance, o.Conformance)
+	if e.First == nil || o.First != nil && o.First.GetTime() < e.First.GetTime() {
+		e.First = o.First
+	}
+	if len(o.Course.past) == 0 && o.Course.now.count == 1 {
+		e.Course.Add(o.Course.now.minute * 60e9)
+	} else {
+		e.Course = e.Course.Plus(o.Course)
+	}
+	e.Recent = slices.Concat(o.Recent, e.Recent)
+	slices.SortStableFunc(e.Recent, func(a, b *statev1.ReportRecord) int { return cmp.Compare(b.GetTime(), a.GetTime()) })
+	if e.Withdrawn > 0 {
+		e.withdraw()
+	}
+	var kept [2]int
+	e.Recent = slices.DeleteFunc(e.Recent, func(r *statev1.ReportRecord) bool {
+		class := 0
+		if r.GetFinding().GetWithdrawn() {
+			class = 1
+		}
+		kept[class]++
+		return kept[class] > maxRecent
+	})
+	return &e
+}
+
+// withdraw takes the findings that were withdrawn out of First and Recent.
+func (e *Entry) withdraw() {
+	for _, w := range slices.Clone(e.Recent) {
+		if !w.GetFinding().GetWithdrawn() {
+			continue
+		}
+		same := func(r *statev1.ReportRecord) bool {
+			a, b := r.GetStep(), w.GetStep()
+			return a.GetSeq() == b.GetSeq() && a.GetIncarnation() == b.GetIncarnation() && a.GetKey().GetId() == b.GetKey().GetId()
+		}
+		if same(e.First) {
+			e.First = &statev1.ReportRecord{Time: e.First.GetTime()}
+		}
+		if slices.ContainsFunc(e.Recent, func(r *statev1.ReportRecord) bool { return r != w && same(r) }) {
+			e.Recent = slices.DeleteFunc(e.Recent, same)
+		}
+	}
+	findings := slices.DeleteFunc(slices.Clone(e.Recent), func(r *statev1.ReportRecord) bool { return r.GetFinding().GetWithdrawn() })
+	switch left := int64(e.Count - e.Withdrawn); {
+	case left == 0 && len(findings) == 0:
+		e.First = nil
+	case left > 0 && left == int64(len(findings)):
+		e.First = findings[left-1]
+	}
+}
+
+// Record returns the stored form of an entry.
+func (e *Entry) Record() *statev1.Record {
+	r := &statev1.LedgerRecord{
+		Spec: &statev1.SpecKey{Namespace: e.Namespace, Name: e.Spec, Version: e.Version}, Kind: e.Kind, Rule: e.Rule, Reason: e.Reason,
+		Count: e.Count, Withdrawn: e.Withdrawn, LastTime: e.Last, Conformance: e.Conformance, First: e.First, Recent: e.Recent, Course: e.Course.Flat(),
+	}
+	if t := e.Transition; t != (model.Transition{}) {
+		r.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
+	}
+	return &statev1.Record{Kind: &statev1.Record_Ledger{Ledger: r}}
+}
+
+// EntryOf is the inverse of Record.
+func EntryOf(r *statev1.LedgerRecord) Entry {
+	return Entry{
+		Key: Key{
+			Namespace: r.GetSpec().GetNamespace(), Spec: r.GetSpec().GetName(), Version: r.GetSpec().GetVersion(),
+			Kind: r.GetKind(), Transition: transitionOf(r.GetTransition()), Rule: r.GetRule(), Reason: r.GetReason(),
+		},
+		Count: r.GetCount(), Withdrawn: r.GetWithdrawn(), Last: r.GetLastTime(), Conformance: r.GetConformance(),
+		First: r.GetFirst(), Recent: r.GetRecent(), Course: CourseOf(r.GetCourse()),
+	}
+}

@@ -1,0 +1,181 @@
+// Package ledger counts the reports of a shard by what they say. Reports are dropped after a while, and are in no restore. Their
+// counts stay: with the first and the newest findings, and their course over time.
+//
+// A version of a specification counts its deviating steps by itself, since reviews remove them. The ledger has all else: rules,
+// timeouts, lost steps, steps that only their run forbids, and the steps of versions that are retired.
+//
+// A ledger is part of the replicated state, so a change of any result raises the feature level.
+package ledger
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/tidwall/btree"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// MaxNamed bounds the entries of one kind for a version that name a state or a transition: programs choose these names freely.
+const MaxNamed = 1000
+
+// Ledger has the entries of a shard. The caller must guard it with a lock.
+type Ledger struct {
+	entries *btree.BTreeG[*Entry]
+	// named counts the entries of each group. It is computed from entries.
+	named map[Key]int
+}
+
+// New returns an empty ledger.
+func New() Ledger {
+	less := func(a, b *Entry) bool { return a.compare(b.Key) < 0 }
+	return Ledger{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}), map[Key]int{}}
+}
+
+// group returns the key that counts for the entries which share a bound with k, once they have no room. Steps without a
+// specification are one group, since callers choose their namespaces too.
+func group(k Key) Key {
+	if k.Spec == "" {
+		return Key{Kind: k.Kind}
+	}
+	k.Transition, k.Reason = model.Transition{}, 0
+	return k
+}
+
+// Take counts a report, unless its version does so, or it is about nothing that a ledger has.
+func (l Ledger) Take(r *statev1.ReportRecord) {
+	k, ok := KeyOf(r)
+	if !ok {
+		return
+	}
+	if k.Kind != Step {
+		l.Add(entryOf(k, r))
+		return
+	}
+	if r.GetRunViolation() == nil || r.GetKind() == Step || r.GetRunViolation().GetWhileLearning() || r.GetOrigin().GetDeviates() {
+		return
+	}
+	e := entryOf(k, r)
+	if e.Conformance = conformance.Forbidden; r.GetAlsoDeviation() { // counted already, but perhaps as harmless
+		e.Count, e.Course = 0, Course{}
+	}
+	l.Add(e)
+}
+
+// TakeOld is Take for a report from before the ledger. Timeouts were no deviations then, so those that are over stay none. The
+// list of deviations finds the instances that are still overdue.
+func (l Ledger) TakeOld(r *statev1.ReportRecord) {
+	if k, _ := KeyOf(r); k.Kind != Timeout {
+		l.Take(r)
+	}
+}
+
+// Complete adds the violations that the counts of rules have, and whose reports were dropped before the ledger began.
+func (l Ledger) Complete(spec *statev1.SpecKey, rules []*typesv1.Rule, counts []*typesv1.RuleCounts) {
+	for i, c := range counts[:min(len(counts), len(rules))] {
+		e := Entry{Key: Key{Namespace: spec.GetNamespace(), Spec: spec.GetName(), Version: spec.GetVersion(), Kind: Broken, Rule: rules[i].GetName()}}
+		if len(rules[i].GetExpect()) > 0 {
+			e.Kind = Overdue
+		}
+		has, _ := l.entries.Get(&e)
+		if has == nil {
+			has = &Entry{}
+		}
+		all := c.GetBroken() + c.GetOverdue()
+		if e.Count, e.Withdrawn = all-min(all, has.Count), c.GetWithdrawn()-min(c.GetWithdrawn(), has.Withdrawn); e.Count+e.Withdrawn > 0 {
+			e.Last = c.GetLastViolationTime().AsTime().UnixNano()
+			l.Add(e)
+		}
+	}
+}
+
+// Add adds an entry to the one with its key.
+func (l Ledger) Add(e Entry) {
+	old, ok := l.entries.Get(&e)
+	if !ok && e.Rule == "" && l.named[group(e.Key)] >= MaxNamed {
+		e.Key = group(e.Key)
+		old, ok = l.entries.Get(&e)
+	}
+	if ok {
+		l.entries.Set(old.plus(e))
+	} else {
+		l.Set(e)
+	}
+}
+
+// Set replaces the entry with the same key.
+func (l Ledger) Set(e Entry) {
+	if _, replaced := l.entries.Set(&e); !replaced {
+		l.named[group(e.Key)]++
+	}
+}
+
+// Of lists the entries of a namespace in order, of one specification unless spec is empty.
+func (l Ledger) Of(namespace, spec string) (list []*Entry) {
+	l.entries.Ascend(&Entry{Key: Key{Namespace: namespace, Spec: spec}}, func(e *Entry) bool {
+		if e.Namespace != namespace || spec != "" && e.Spec != spec {
+			return false
+		}
+		list = append(list, e)
+		return true
+	})
+	return list
+}
+
+// Retire moves the entries of a version to version 0, except for the unchecked rules, which no instance has any longer.
+func (l Ledger) Retire(namespace, spec string, version uint64) {
+	for _, e := range l.Of(namespace, spec) {
+		if e.Version != version {
+			continue
+		}
+		l.entries.Delete(e)
+		delete(l.named, group(e.Key))
+		if moved := *e; e.Kind != Unchecked {
+			moved.Version = 0
+			l.Add(moved)
+		}
+	}
+}
+
+// Reports returns the reports that the entries have kept.
+func (l Ledger) Reports() (list []*statev1.ReportRecord) {
+	for e := range l.All() {
+		if list = append(list, e.Recent...); e.First != nil {
+			list = append(list, e.First)
+		}
+	}
+	return list
+}
+
+// Rewrite passes to change a copy of each kept report whose instance has an identifier that named accepts, and keeps the copy.
+func (l Ledger) Rewrite(named func(id string) bool, change func(*statev1.ReportRecord)) {
+	concerned := func(r *statev1.ReportRecord) bool { return r.GetStep() != nil && named(r.GetStep().GetKey().GetId()) }
+	changed := func(r *statev1.ReportRecord) *statev1.ReportRecord {
+		if concerned(r) {
+			r = proto.CloneOf(r)
+			change(r)
+		}
+		return r
+	}
+	for _, e := range l.entries.Items() {
+		if !concerned(e.First) && !slices.ContainsFunc(e.Recent, concerned) {
+			continue
+		}
+		next := *e
+		next.First, next.Recent = changed(e.First), make([]*statev1.ReportRecord, len(e.Recent))
+		for i, r := range e.Recent {
+			next.Recent[i] = changed(r)
+		}
+		l.entries.Set(&next)
+	}
+}
+
+// All returns the entries in order.
+func (l Ledger) All() iter.Seq[*Entry] { return l.entries.Scan }
+
+// Pinned returns the entries in order as they are now, for use without the lock.
+func (l Ledger) Pinned() iter.Seq[*Entry] { return l.entries.Copy().Scan }

@@ -1,0 +1,166 @@
+package triage
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// The kinds of blind spots; see spexv1.BlindSpot.
+const (
+	RuleUnchecked = "rule_unchecked"
+	RuleNeverRan  = "rule_never_ran"
+	NoSteps       = "no_steps"
+	Learning      = "learning"
+	Pending       = "pending"
+	Held          = "held"
+	ShardSilent   = "shard"
+	Truncated     = "truncated"
+	Upgrade       = "upgrade"
+)
+
+// quiet is how long a specification may be without steps, if a request has no time of its own.
+const quiet = 24 * time.Hour
+
+// checked adds up what the shards have checked, by specification. The steps of the namespace that have none stand first.
+func (f Findings) checked() []*spexv1.Checked {
+	sums := map[string]*spexv1.Checked{}
+	for name, s := range f.Specs {
+		if len(s.Versions) > 0 {
+			sums[name] = &spexv1.Checked{Spec: name, SpecVersion: s.newest().Number}
+		}
+	}
+	for _, c := range f.Checked {
+		sum := sums[c.Spec]
+		if sum == nil {
+			sum = &spexv1.Checked{Spec: c.Spec}
+			sums[c.Spec] = sum
+		}
+		sum.Steps, sum.Instances, sum.Pending, sum.Held = sum.Steps+c.Steps, sum.Instances+c.Instances, sum.Pending+c.Pending, sum.Held+c.Held
+		sum.LastStepTime = Timestamp(max(nanos(sum.LastStepTime), nanos(c.LastStepTime)))
+		for state, n := range c.Overdue {
+			if sum.Overdue == nil {
+				sum.Overdue = map[string]uint64{}
+			}
+			sum.Overdue[state] += n
+		}
+	}
+	return slices.SortedFunc(maps.Values(sums), func(a, b *spexv1.Checked) int { return cmp.Compare(a.Spec, b.Spec) })
+}
+
+// blindSpots lists what was not checked: first for the namespace, then by specification.
+func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
+	add := func(kind, spec string, count uint64, format string, args ...any) *spexv1.BlindSpot {
+		list = append(list, &spexv1.BlindSpot{Kind: kind, Spec: spec, Count: count, Text: fmt.Sprintf(format, args...)})
+		return list[len(list)-1]
+	}
+	if n := len(resp.Failures); n > 0 {
+		add(ShardSilent, "", uint64(n), "%s did not respond: see 'spex cluster status'.", wording.Count(n, "shard"))
+	}
+	if slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Truncated }) {
+		add(Truncated, "", 0, "There are too many distinct deviations for one response: ask for one specification at a time.")
+	}
+	if f.Uncounted || slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Upgrade }) {
+		add(Upgrade, "", 0, "Timeouts and lost steps may be missing until all servers are upgraded: see 'spex cluster upgrade'.")
+	}
+	for _, c := range resp.Checked {
+		newest := f.Specs[c.Spec].newest()
+		if c.Held > 0 {
+			add(Held, "", c.Held, "Not judged yet, since earlier steps have not arrived: %s.", wording.Count(c.Held, "held step")).Where = "held > 0"
+		}
+		if c.Pending > 0 {
+			add(Pending, c.Spec, c.Pending, "Not judged yet: %s.", wording.Count(c.Pending, "step")).Where = "awaiting > 0"
+		}
+		if newest.Number == 0 || f.Uncounted {
+			continue
+		}
+		switch last := c.LastStepTime; {
+		case last == nil:
+			add(NoSteps, c.Spec, 0, "No step has been checked yet.")
+		case c.Steps == 0, req.GetSince() == nil && req.GetUntil() == nil && now.Sub(last.AsTime()) > quiet:
+			add(NoSteps, c.Spec, 0, "The last step came at %s.", last.AsTime().Format("2006-01-02 15:04:05Z"))
+		}
+		if c.LastStepTime != nil && newest.Learning {
+			add(Learning, c.Spec, 0, "Its model still learns, and takes most steps for right: see 'spex model seal'.")
+		}
+		for _, r := range newest.Definition.GetRules() {
+			if c.LastStepTime != nil && !f.ran(c.Spec, r) {
+				add(RuleNeverRan, c.Spec, 0, "Rule %q has decided nothing yet.", r.GetName()).Rule = r.GetName()
+			}
+		}
+	}
+	list = append(list, f.uncheckedRules(req)...)
+	slices.SortStableFunc(list, func(a, b *spexv1.BlindSpot) int { return cmp.Compare(a.Spec, b.Spec) })
+	return list
+}
+
+func evaluations(c *typesv1.RuleCounts) uint64 {
+	return c.GetPassed() + c.GetBroken() + c.GetOverdue() + c.GetUnchecked()
+}
+
+// ran reports whether a rule was evaluated as it stands, in any version.
+func (f Findings) ran(spec string, r *typesv1.Rule) bool {
+	return slices.ContainsFunc(f.Rules, func(info *spexv1.RuleInfo) bool {
+		o := info.GetRule()
+		return info.Spec == spec && o.GetName() == r.GetName() && evaluations(info.Counts) > 0 && o.GetRequire() == r.GetRequire() && o.GetWithin() == r.GetWithin() &&
+			slices.Equal(o.GetActions(), r.GetActions()) && slices.Equal(o.GetExpect(), r.GetExpect()) && slices.Equal(o.GetPer(), r.GetPer())
+	})
+}
+
+// RuleCounts adds up what a rule has found in all versions.
+func RuleCounts(infos []*spexv1.RuleInfo, spec, rule string) (sum *typesv1.RuleCounts) {
+	for _, info := range infos {
+		if info.GetSpec() == spec && info.GetRule().GetName() == rule {
+			sum = rules.Sum(sum, info.GetCounts())
+		}
+	}
+	return sum
+}
+
+// uncheckedRules has the rules that could not be checked at a step in the time of a request, unless the newest version lacks them.
+func (f Findings) uncheckedRules(req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
+	for _, info := range f.Rules {
+		spec, name, c := info.GetSpec(), info.GetRule().GetName(), info.GetCounts()
+		about := func(b *spexv1.BlindSpot) bool { return b.Spec == spec && b.Rule == name }
+		if c.GetUnchecked() == 0 || nanos(c.GetLastUncheckedTime()) < nanos(req.GetSince()) || slices.ContainsFunc(list, about) {
+			continue
+		}
+		if v := f.Specs[spec].newest(); v.Number != 0 && v.allows(&spexv1.DeviationInfo{Kind: RuleBroken, Rule: name}) {
+			continue
+		}
+		all := RuleCounts(f.Rules, spec, name)
+		b := &spexv1.BlindSpot{
+			Kind: RuleUnchecked, Spec: spec, Rule: name, SpecVersion: info.GetSpecVersion(), Count: all.GetUnchecked(), Total: evaluations(all),
+			Where: strconv.Quote(name) + " in unchecked_rules",
+		}
+		var most *spexv1.BlindSpot
+		for _, one := range f.BlindSpots {
+			if about(one) && (most == nil || cmp.Or(cmp.Compare(one.Count, most.Count), cmp.Compare(nanos(one.Example.GetTime()), nanos(most.Example.GetTime()))) > 0) {
+				most, b.Example, b.Action, b.SpecVersion = one, one.Example, one.Action, one.SpecVersion
+			}
+		}
+		b.Text = fmt.Sprintf("Rule %q is unchecked for %s: %s of %s.", name, percent(b.Count, b.Total), strconv.FormatUint(b.Count, 10), wording.Count(b.Total, "evaluation"))
+		list = append(list, b)
+	}
+	return list
+}
+
+// percent never rounds a part to nothing or to all.
+func percent(part, whole uint64) string {
+	n := (200*part + whole) / (2 * whole)
+	switch {
+	case n == 0:
+		return "less than 1 %"
+	case n == 100 && part < whole:
+		n = 99
+	}
+	return fmt.Sprintf("%d %%", n)
+}

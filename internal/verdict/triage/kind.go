@@ -1,0 +1,150 @@
+package triage
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// The kinds of deviations; see spexv1.DeviationInfo.
+const (
+	Step        = "step"
+	RuleBroken  = "rule_broken"
+	RuleOverdue = "rule_overdue"
+	Timeout     = "timeout"
+	Lost        = "lost"
+	Unlisted    = "unlisted"
+)
+
+// Kinds lists the kinds of deviations.
+func Kinds() []string { return []string{Step, RuleBroken, RuleOverdue, Timeout, Lost, Unlisted} }
+
+// idBytes is the length of an id. Among 10,000 deviations, two share one in about one case of 20,000.
+const idBytes = 5
+
+// IsID reports whether a text has the form of an id.
+func IsID(text string) bool {
+	b, err := hex.DecodeString(text)
+	return err == nil && len(b) == idBytes && text == strings.ToLower(text)
+}
+
+// ID returns the id of the deviation that a key stands for, in any version and namespace. Users keep ids, so they never change.
+func ID(k ledger.Key) string {
+	t := k.Transition
+	sum := sha256.Sum256([]byte(strings.Join([]string{k.Spec, kindOf(k), k.Rule, t.From, t.Action, t.To, strconv.Itoa(int(k.Reason))}, "\x00")))
+	return hex.EncodeToString(sum[:idBytes])
+}
+
+func kindOf(k ledger.Key) string {
+	switch k.Kind {
+	case ledger.Broken:
+		return RuleBroken
+	case ledger.Overdue:
+		return RuleOverdue
+	case ledger.Timeout:
+		return Timeout
+	case ledger.Lost:
+		return Lost
+	}
+	if k.Transition == (model.Transition{}) {
+		return Unlisted
+	}
+	return Step
+}
+
+// StepKey returns the key of a deviating step.
+func StepKey(d *spexv1.DeviationInfo) ledger.Key {
+	return ledger.Key{Spec: d.GetSpec(), Version: d.GetSpecVersion(), Kind: ledger.Step, Transition: transitionOf(d.GetTransition())}
+}
+
+func transitionOf(t *typesv1.Transition) model.Transition {
+	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
+}
+
+// Part returns a part that says which deviation a key stands for, and has no occurrences yet.
+func Part(k ledger.Key) *spexv1.DeviationInfo {
+	d := &spexv1.DeviationInfo{Id: ID(k), Kind: kindOf(k), Spec: k.Spec, SpecVersion: k.Version, Rule: k.Rule}
+	switch t := k.Transition; d.Kind {
+	case Step:
+		d.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
+	case Timeout:
+		d.InstanceState = t.From
+	case Lost:
+		d.Transition, d.LossReason = &typesv1.Transition{Action: t.Action}, typesv1.LossReason(k.Reason)
+	case RuleBroken, RuleOverdue, Unlisted:
+		d.Conformance = conformance.Forbidden
+	}
+	return d
+}
+
+// describe sets the title of a deviation, and the expression that leads to its instances.
+func describe(d *spexv1.DeviationInfo) {
+	switch rule, state, action := strconv.Quote(d.Rule), strconv.Quote(d.InstanceState), d.Transition.GetAction(); {
+	case d.Kind == Step:
+		d.Title, d.Where = transitionOf(d.Transition).String(), "conformance == "+strconv.Quote(d.Conformance)
+	case d.Kind == RuleBroken:
+		d.Title, d.Where = fmt.Sprintf("rule %s is broken", rule), rule+" in broken_rules"
+	case d.Kind == RuleOverdue:
+		d.Title, d.Where = fmt.Sprintf("rule %s is overdue", rule), rule+" in overdue_rules"
+	case d.Kind == Timeout && d.InstanceState == "":
+		d.Title, d.Where = "timeouts in further states", "timed_out"
+	case d.Kind == Timeout:
+		d.Title, d.Where = "timeout in state "+state, "timed_out && state == "+state
+	case d.Kind == Lost && action == "":
+		d.Title, d.Where = "held steps are lost", "lost > 0"
+	case d.Kind == Lost:
+		d.Title, d.Where = fmt.Sprintf("held step %q is lost", action), "lost > 0"
+	default:
+		d.Title, d.Where = "further forbidden or unclear steps", `conformance in ["forbidden", "unclear"]`
+		d.Explanation = "There were too many distinct deviations to list each. Do the states carry data, such as an id or a count?"
+	}
+}
+
+// rejects reports whether an error policy does not accept a deviation. An unclear step may be a forbidden one, and counts as that.
+func rejects(p *typesv1.ErrorPolicy, d *spexv1.DeviationInfo) bool {
+	action := p.GetDeviationNotEquivalent()
+	switch {
+	case d.Kind == Lost:
+		return true
+	case d.Kind == Timeout:
+		action = p.GetTransitionTimeout()
+	case d.Rule != "":
+		action = p.GetRule()
+	case d.Conformance == conformance.New:
+		return p.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_REJECT ||
+			p.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED && p.GetDeviationStillEquivalent() == typesv1.ErrorAction_ERROR_ACTION_REJECT
+	}
+	return action != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
+}
+
+// allows reports whether a version certainly does not forbid a deviation. A rule that was only changed may still do so.
+func (v *Version) allows(d *spexv1.DeviationInfo) bool {
+	def := v.Definition
+	switch d.Kind {
+	case Step:
+		if d.Conformance == conformance.New || d.RunViolation != nil && !lookup.Judges(def) {
+			return false
+		}
+		if v.table == nil {
+			v.table = lookup.New(def)
+		}
+		_, reason := v.table.Find(transitionOf(d.Transition))
+		return reason == ""
+	case RuleBroken, RuleOverdue:
+		return !slices.ContainsFunc(def.GetRules(), func(r *typesv1.Rule) bool { return r.GetName() == d.Rule })
+	case Timeout:
+		return def.GetTransitionTimeout() == nil &&
+			!slices.ContainsFunc(def.GetTimeouts(), func(t *typesv1.StateTimeout) bool { return d.InstanceState == "" || t.GetState() == d.InstanceState })
+	}
+	return false
+}

@@ -1,0 +1,196 @@
+package triage
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/model"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// periods is how many periods a course has.
+	periods = 24
+	// maxListBytes bounds the list in a response.
+	maxListBytes = 16 << 20
+)
+
+// Periods returns the periods that cover the time of a request, or else its last day.
+func Periods(req *spexv1.ListDeviationsRequest, now time.Time) *spexv1.Periods {
+	end := now
+	if req.GetUntil() != nil {
+		end = req.GetUntil().AsTime()
+	}
+	if req.GetSince() == nil {
+		return &spexv1.Periods{Start: timestamppb.New(end.Truncate(time.Hour).Add((1 - periods) * time.Hour)), Length: durationpb.New(time.Hour), Count: periods}
+	}
+	start := req.GetSince().AsTime().Truncate(time.Minute)
+	minutes := max(end.Sub(start)/time.Minute+1, 1)
+	each := (minutes + periods - 1) / periods
+	return &spexv1.Periods{Start: timestamppb.New(start), Length: durationpb.New(each * time.Minute), Count: uint32((minutes + each - 1) / each)}
+}
+
+// Spread returns the counts of a course in periods, or nil without any.
+func Spread(c ledger.Course, p *spexv1.Periods) []int64 {
+	return c.Spread(p.GetStart().AsTime(), p.GetLength().AsDuration(), int(min(p.GetCount(), periods)))
+}
+
+// Findings is what the shards and the catalog have about a request, without what its caller may not see.
+type Findings struct {
+	// Steps are the deviating steps of each version, Overflow counts those that had no room, and Parts has all other parts.
+	// List changes Parts, and neither of the others.
+	Steps, Parts []*spexv1.DeviationInfo
+	Overflow     []*spexv1.DeviationOverflow
+	Rules        []*spexv1.RuleInfo
+	// Checked and BlindSpots are those of all shards, not added up.
+	Checked    []*spexv1.Checked
+	BlindSpots []*spexv1.BlindSpot
+	// Specs has the specifications that the request is about, and Others the names of the rest of its namespace.
+	Specs  map[string]Spec
+	Others []string
+	// Uncounted is set if a shard has not told how many steps it has checked.
+	Uncounted bool
+}
+
+// List adds the list, and what stands beside it, to a response that has its failures. The request is valid.
+func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, f Findings, now time.Time) {
+	resp.Periods, resp.Checked = req.GetPeriods(), f.checked()
+	list := slices.DeleteFunc(f.deviations(resp.Checked, now), func(d *spexv1.DeviationInfo) bool { return !asked(req, d) || !inTime(req, d) })
+	resp.BlindSpots = f.blindSpots(resp, req, now)
+	resp.Summary = f.summary(resp, req, list)
+
+	list = slices.DeleteFunc(list, func(d *spexv1.DeviationInfo) bool {
+		return req.GetUnreviewed() && !unsettled(d) || len(req.GetStates()) > 0 && !slices.Contains(req.GetStates(), d.State)
+	})
+	// A list that is cut still shows why a gate fails.
+	if limit := int(req.GetLimit()); len(list) > limit {
+		slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int {
+			return cmp.Or(first(a.Fails, b.Fails), order(req.GetOrder(), a, b))
+		})
+		list, resp.ListTruncated = list[:limit], true
+	}
+	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int { return order(req.GetOrder(), a, b) })
+	room := maxListBytes
+	for _, d := range list {
+		describe(d)
+		d.Occurrences = d.Occurrences[:min(len(d.Occurrences), int(req.GetOccurrences()))]
+		if room -= proto.Size(d); room < 0 {
+			resp.ListTruncated = true
+			break
+		}
+		resp.List = append(resp.List, d)
+	}
+}
+
+// deviations adds up the parts, and gives each sum its state.
+func (f Findings) deviations(checked []*spexv1.Checked, now time.Time) []*spexv1.DeviationInfo {
+	type sum struct {
+		*spexv1.DeviationInfo
+		versions []uint64
+	}
+	sums := make(map[string]*sum, len(f.Steps))
+	add := func(d *spexv1.DeviationInfo) {
+		if old := sums[d.Id]; old != nil {
+			old.versions = append(old.versions, d.SpecVersion)
+			Add(old.DeviationInfo, d, math.MaxInt)
+		} else {
+			sums[d.Id] = &sum{d, []uint64{d.SpecVersion}}
+		}
+	}
+	for _, d := range f.Steps {
+		d = proto.CloneOf(d)
+		d.Id, d.Kind = ID(StepKey(d)), Step
+		add(d)
+	}
+	for _, o := range f.Overflow {
+		d := Part(ledger.Key{Spec: o.Spec, Version: o.SpecVersion, Kind: ledger.Step})
+		d.Count, d.LastTime, d.LastStoredTime = o.ForbiddenSteps+o.UnclearSteps, o.LastStoredTime, o.LastStoredTime
+		add(d)
+	}
+	for _, d := range f.Parts {
+		add(d)
+	}
+	lateRules := map[string]bool{}
+	maps.DeleteFunc(sums, func(_ string, s *sum) bool {
+		withdraw(s.DeviationInfo)
+		lateRules[s.Spec] = lateRules[s.Spec] || s.Kind == RuleOverdue && s.Count > 0
+		return s.Count == 0 && s.GetConsequences().GetCount() == 0
+	})
+	// Earlier releases did not count timeouts, so only the instances that are still overdue tell of them.
+	for _, c := range checked {
+		for state, n := range c.Overdue {
+			d := Part(ledger.Key{Spec: c.Spec, Kind: ledger.Timeout, Transition: model.Transition{From: state}})
+			if sums[d.Id] == nil && !lateRules[c.Spec] {
+				d.Count, d.Explanation = n, "These instances are overdue. An earlier release found that, and did not keep when."
+				add(d)
+			}
+		}
+	}
+	list := make([]*spexv1.DeviationInfo, 0, len(sums))
+	for _, s := range sums {
+		f.Specs[s.Spec].judge(s.DeviationInfo, s.versions, now)
+		list = append(list, s.DeviationInfo)
+	}
+	return list
+}
+
+// asked reports whether a request is about a deviation, whatever its time and its state.
+func asked(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool {
+	return (len(req.GetIds()) == 0 || slices.Contains(req.GetIds(), d.Id)) && (len(req.GetKinds()) == 0 || slices.Contains(req.GetKinds(), d.Kind)) &&
+		(req.GetRule() == "" || req.GetRule() == d.Rule) && (req.GetTransition() == nil || d.Kind == Step && proto.Equal(req.GetTransition(), d.Transition))
+}
+
+// inTime reports whether a deviation may have happened in the time of a request.
+func inTime(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool {
+	since, until, first, last := nanos(req.GetSince()), nanos(req.GetUntil()), nanos(d.FirstTime), nanos(d.LastStoredTime)
+	switch {
+	case last == 0:
+		return true
+	case last < since:
+		return false
+	case until == 0 || last <= until:
+		return true
+	}
+	// The first step by event time may not be the first that was stored, so the course counts too.
+	return first >= since && first <= until || slices.ContainsFunc(d.Course, func(n int64) bool { return n > 0 })
+}
+
+// first sorts true before false.
+func first(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+// ranks orders kinds. Rules stand together.
+var ranks = map[string]int{Step: 0, Unlisted: 1, RuleBroken: 2, RuleOverdue: 2, Timeout: 3, Lost: 4}
+
+var stateRanks = map[string]int{Back: 0, Open: 1, Known: 2, Fixed: 3}
+
+func order(o spexv1.DeviationOrder, a, b *spexv1.DeviationInfo) int {
+	c := first(a.State == Back, b.State == Back)
+	switch o {
+	case spexv1.DeviationOrder_DEVIATION_ORDER_WORST:
+		c = cmp.Or(stateRanks[a.State]-stateRanks[b.State], first(a.Fails, b.Fails), cmp.Compare(nanos(b.LastStoredTime), nanos(a.LastStoredTime)))
+	case spexv1.DeviationOrder_DEVIATION_ORDER_NEWEST:
+		c = cmp.Or(c, first(a.Fails, b.Fails), cmp.Compare(FirstAt(b), FirstAt(a)))
+	}
+	if c = cmp.Or(c, ranks[a.Kind]-ranks[b.Kind], cmp.Compare(b.Count, a.Count)); c != 0 {
+		return c
+	}
+	return cmp.Or(strings.Compare(a.Spec, b.Spec), strings.Compare(a.Rule, b.Rule), strings.Compare(a.InstanceState, b.InstanceState),
+		model.Compare(transitionOf(a.Transition), transitionOf(b.Transition)), strings.Compare(a.Id, b.Id))
+}

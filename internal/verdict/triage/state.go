@@ -1,0 +1,117 @@
+package triage
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/internal/verdict/lookup"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// The states of a deviation.
+const (
+	Back  = "back"
+	Open  = "open"
+	Known = "known"
+	Fixed = "fixed"
+)
+
+// States lists the states, the worst first.
+func States() []string { return []string{Back, Open, Known, Fixed} }
+
+// Version is a version of a specification.
+type Version struct {
+	Number     uint64
+	Definition *typesv1.Specification
+	Applied    time.Time
+	// Learning is set while its steps are learned, and not judged.
+	Learning bool
+
+	table *lookup.Table
+}
+
+// Spec is what the catalog knows of a specification.
+type Spec struct {
+	// Versions are those since it was last deleted, the most recently applied first.
+	Versions []*Version
+	// Decision returns the newest decision about a deviation, or nil. It may be nil itself.
+	Decision func(id string) *statev1.Decision
+}
+
+func (s Spec) newest() *Version {
+	if len(s.Versions) == 0 {
+		return &Version{}
+	}
+	return s.Versions[0]
+}
+
+// Seen returns how many occurrences a decision about a deviation has seen, and the time of the last one.
+func Seen(d *spexv1.DeviationInfo) (count uint64, last int64) {
+	return d.GetCount() + d.GetConsequences().GetCount(), nanos(d.GetLastStoredTime())
+}
+
+// judge gives a deviation its state, by the newest of three kinds of decisions: a mark, a rejection, and a version that allows it.
+// versions are those in which it has happened.
+func (s Spec) judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
+	count, last := Seen(d)
+	var again bool
+	decide := func(t *spexv1.Triage, since bool) {
+		if d.Triage == nil || nanos(t.Time) > nanos(d.Triage.Time) {
+			d.Triage, again = t, since
+		}
+	}
+	if m := s.decision(d.Id); m != nil {
+		// The clocks of shards differ, and counts fall with an acceptance, so neither alone would do. Once all findings that a
+		// deviation has kept are withdrawn, its last time is only an estimate.
+		exact := d.Withdrawn == 0 || len(d.Occurrences) > 0
+		decide(&spexv1.Triage{State: m.State, Owner: m.Owner, Note: m.Note, Principal: m.Principal, Time: Timestamp(m.Time), Until: Timestamp(m.Until)},
+			count > m.SeenCount || exact && last > m.SeenTime)
+	}
+	if r := d.Rejection; r != nil {
+		decide(&spexv1.Triage{State: Fixed, Owner: r.Owner, Note: r.Reason, Principal: r.Principal, Time: r.Time}, last > nanos(r.Time))
+	}
+	var allowing *Version
+	for _, v := range s.Versions {
+		if slices.Contains(versions, v.Number) || !v.allows(d) {
+			break
+		}
+		allowing = v
+	}
+	if allowing != nil {
+		decide(&spexv1.Triage{State: Fixed, ByVersion: allowing.Number, Time: timestamppb.New(allowing.Applied)}, last > allowing.Applied.UnixNano())
+	}
+	switch t := d.Triage; {
+	case t == nil, t.Until != nil && !now.Before(t.Until.AsTime()):
+		d.State = Open
+	case t.State == Fixed && again:
+		d.State = Back
+	default:
+		d.State = t.State
+	}
+	d.Fails = unsettled(d) && rejects(s.newest().Definition.GetErrorPolicy(), d)
+}
+
+func (s Spec) decision(id string) *statev1.Decision {
+	if s.Decision == nil {
+		return nil
+	}
+	return s.Decision(id)
+}
+
+func unsettled(d *spexv1.DeviationInfo) bool { return d.State == Open || d.State == Back }
+
+// Timestamp converts Unix nanoseconds, and 0 to nil.
+func Timestamp(nanos int64) *timestamppb.Timestamp {
+	if nanos == 0 {
+		return nil
+	}
+	return timestamppb.New(time.Unix(0, nanos))
+}
+
+func nanos(t *timestamppb.Timestamp) int64 {
+	return t.GetSeconds()*int64(time.Second) + int64(t.GetNanos())
+}

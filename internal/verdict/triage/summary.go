@@ -1,0 +1,147 @@
+package triage
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/text/wording"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// summary is about the deviations of a request in all states. The response has what was checked, and its blind spots.
+func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) *spexv1.DeviationSummary {
+	s := &spexv1.DeviationSummary{}
+	counts := map[string]*uint32{Back: &s.Back, Open: &s.Open, Known: &s.Known, Fixed: &s.Fixed}
+	for _, d := range list {
+		if *counts[d.State]++; d.Fails {
+			s.Failing++
+		}
+	}
+	var steps, instances, overdue uint64
+	for _, c := range resp.Checked {
+		steps, instances = steps+c.Steps, instances+c.Instances
+		for _, n := range c.Overdue {
+			overdue += n
+		}
+	}
+	incomplete := slices.IndexFunc(resp.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == ShardSilent || b.Kind == Truncated })
+	why := f.whyNothing(req, steps)
+	s.NothingChecked = why != "" && len(list) == 0 && incomplete < 0
+
+	line := found(s)
+	switch {
+	case s.NothingChecked:
+		line = "Nothing was checked: " + why
+	case steps > 0 && req.GetSince() == nil && req.GetUntil() == nil:
+		line += fmt.Sprintf(" in %s of %s", wording.Count(steps, "step"), wording.Count(instances, "instance"))
+	case steps > 0:
+		line += fmt.Sprintf(" in the %s of this time", wording.Count(steps, "step"))
+	}
+	clauses := append([]string{line}, unseen(resp.BlindSpots, s.NothingChecked)...)
+	if overdue > 0 {
+		clauses = slices.Insert(clauses, 1, wording.Count(overdue, "instance")+" overdue now")
+	}
+	s.Headline = strings.Join(clauses, "; ")
+
+	switch {
+	case s.Failing > 0:
+		s.Gate = wording.Count(s.Failing, "deviation") + " open or back"
+	case incomplete >= 0:
+		s.Gate = "the list is not complete. " + resp.BlindSpots[incomplete].Text
+	case s.NothingChecked:
+		s.Gate = "nothing was checked: " + why
+	}
+	if s.NothingChecked {
+		s.UncheckedGate = s.Gate
+	} else if len(resp.BlindSpots) > 0 {
+		s.UncheckedGate = "not everything was checked: " + strings.Join(unseen(resp.BlindSpots, false), "; ")
+	}
+	return s
+}
+
+// found says how many deviations are in each state.
+func found(s *spexv1.DeviationSummary) string {
+	line := wording.Count(s.Open+s.Back, "deviation")
+	switch {
+	case s.Open+s.Back+s.Known+s.Fixed == 0:
+		return "No deviations"
+	case s.Open+s.Back == 0:
+		line = "No open deviations"
+	}
+	var others []string
+	for _, c := range []struct {
+		n     uint32
+		words string
+	}{{s.Back, "back"}, {s.Open + s.Back - s.Failing, "accepted by on_error"}, {s.Known, "more known"}, {s.Fixed, "more fixed"}} {
+		if s.Open+s.Back == 0 {
+			c.words = strings.TrimPrefix(c.words, "more ")
+		}
+		if c.n > 0 {
+			others = append(others, fmt.Sprintf("%d %s", c.n, c.words))
+		}
+	}
+	if len(others) > 0 {
+		line += " (" + strings.Join(others, ", ") + ")"
+	}
+	return line
+}
+
+// whyNothing says why no step was checked, or returns "".
+func (f Findings) whyNothing(req *spexv1.ListDeviationsRequest, steps uint64) string {
+	exists := false
+	for _, s := range f.Specs {
+		exists = exists || len(s.Versions) > 0
+	}
+	switch {
+	case steps > 0:
+		return ""
+	case !exists && len(f.Others) > 0:
+		return fmt.Sprintf("the namespace %q has no specification %q: %s", req.GetNamespace(), req.GetSpec(), wording.Instead(req.GetSpec(), f.Others))
+	case !exists:
+		return fmt.Sprintf("the namespace %q has no specification: see 'spex namespaces'", req.GetNamespace())
+	case f.Uncounted:
+		return ""
+	case req.GetSince() != nil || req.GetUntil() != nil:
+		return "no step came in this time"
+	}
+	return "no step has come yet"
+}
+
+// unseen puts blind spots into a few words for each kind.
+func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
+	var kinds []string
+	of := map[string][]*spexv1.BlindSpot{}
+	for _, b := range spots {
+		if of[b.Kind] = append(of[b.Kind], b); len(of[b.Kind]) == 1 && !(nothingChecked && b.Kind == NoSteps) {
+			kinds = append(kinds, b.Kind)
+		}
+	}
+	for _, kind := range kinds {
+		var count, total uint64
+		for _, b := range of[kind] {
+			count, total = count+b.Count, total+b.Total
+		}
+		n, clause := len(of[kind]), "some of it could not be read"
+		switch kind {
+		case RuleUnchecked:
+			clause = wording.Count(n, "rule") + " unchecked for " + percent(count, total)
+		case RuleNeverRan:
+			clause = wording.Count(n, "rule") + " never ran"
+		case NoSteps:
+			clause = wording.Count(n, "specification") + " without recent steps"
+		case Learning:
+			clause = wording.Count(n, "specification") + " still learning"
+		case Pending:
+			clause = wording.Count(count, "step") + " not judged yet"
+		case Held:
+			clause = wording.Count(count, "step") + " held"
+		case ShardSilent:
+			clause = wording.Count(count, "shard") + " did not respond"
+		case Upgrade:
+			clause = "timeouts and lost steps may be missing until the upgrade is finished"
+		}
+		clauses = append(clauses, clause)
+	}
+	return clauses
+}

@@ -1,0 +1,46 @@
+package rpc
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/auth/guard"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Triage is an optional part of a Backend. NewAPIServer serves TriageService and NamespaceService for a backend that has it.
+type Triage interface {
+	MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error)
+	// ListNamespaces lists all of them, whoever asks.
+	ListNamespaces(ctx context.Context, req *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error)
+}
+
+// triageServer serves TriageService and NamespaceService.
+type triageServer struct {
+	spexv1.UnimplementedTriageServiceServer
+	spexv1.UnimplementedNamespaceServiceServer
+	backend Triage
+}
+
+// MarkDeviations sets the state of deviations.
+func (s *triageServer) MarkDeviations(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
+	if err := api.CheckMark(req); err != nil {
+		return nil, err
+	}
+	return s.backend.MarkDeviations(ctx, req)
+}
+
+// ListNamespaces returns the namespaces that have a specification which the caller may read.
+func (s *triageServer) ListNamespaces(ctx context.Context, req *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error) {
+	resp, err := s.backend.ListNamespaces(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	caller := guard.From(ctx)
+	resp.Namespaces = slices.DeleteFunc(resp.Namespaces, func(n *spexv1.NamespaceInfo) bool {
+		n.Specs = slices.DeleteFunc(n.Specs, func(spec string) bool { return !caller.MayRead(n.GetName(), spec) })
+		return len(n.Specs) == 0
+	})
+	return resp, nil
+}
