@@ -50,13 +50,15 @@ type completion struct {
 	once      sync.Once
 	checker   *Checker
 	frontiers func() *Frontiers
+	// seen is nil if checker is the checker of the model itself.
+	seen func() *seenModel
 }
 
 // completedChecker returns the checker of the completed model: the model as it will be once
 // everything in the specification has been seen. The completed model has the specification's own
 // transitions, if it begins where the specification does, and lacks the steps that the
 // specification forbids. The checker's judgement about a step does not depend on what else was seen
-// so far. completedChecker returns c itself if the completion would make no difference.
+// so far; entersNewBranch says where it is too strict. completedChecker returns c itself if the completion would make no difference.
 func (c *Checker) completedChecker() *Checker {
 	c.completion.once.Do(func() {
 		s, list := c.base.spec, c.transitions()
@@ -66,12 +68,14 @@ func (c *Checker) completedChecker() *Checker {
 		if c.equivalent() && len(Union(list, own)) == len(list) {
 			return
 		}
-		rest := Takeover(s, s, list)
+		seen := Takeover(s, s, list)
+		rest := seen
 		if s.InitialState != "" && (slices.Contains(rest, Init(s.InitialState)) || !slices.ContainsFunc(rest, isInit)) {
 			rest = Union(rest, own)
 		}
 		if !slices.Equal(rest, list) {
 			c.completion.checker = newChecker(s, rest, c.limits)
+			c.completion.seen = sync.OnceValue(func() *seenModel { return newSeenModel(s, seen, c.limits) })
 		}
 	})
 	return c.completion.checker
@@ -92,7 +96,7 @@ func (c *Checker) findFault(t Transition) (reason, explanation string) {
 	if d.Verdict != not {
 		return "", ""
 	}
-	if reason, explanation = full.reason(t, d); reason != ReasonBaselineNotEquivalent {
+	if reason, explanation = full.reason(t, d); reason != ReasonBaselineNotEquivalent && !c.entersNewBranch(t) {
 		return reason, explanation
 	}
 	if d.Rule == RuleE0 || d.Rule == RuleE1 || d.Rule == RuleE2 {

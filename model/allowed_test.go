@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/lts/explain"
+	"github.com/spexio/spex/spec"
 )
 
 func TestAllowed(t *testing.T) {
@@ -56,7 +57,8 @@ func allSteps(y *tiny) []Transition {
 
 // The model has a random part of the specification's own transitions. Each of the other own
 // transitions is allowed. A step is not allowed if it gives the model a run that the specification
-// forbids. Which transitions were seen makes no difference.
+// forbids. Which transitions were seen makes no difference, except for the first step into a branch,
+// which may lead to a state with a name of the program's own.
 func TestAllowedDoesNotDependOnWhatWasSeen(t *testing.T) {
 	long.Only(t)
 	r := rand.New(rand.NewPCG(5, 4))
@@ -95,17 +97,33 @@ func TestAllowedDoesNotDependOnWhatWasSeen(t *testing.T) {
 				tally["forbidden"]++
 			}
 			// A verdict "still equivalent" is one about the model as it is.
-			if want := whole.Decide(step).Verdict == still; j.Verdict == not && allowed != want {
+			want := whole.Decide(step).Verdict == still
+			if j.Verdict == not && allowed && !want && !slices.Contains(s.States(), step.To) && lacksBranch(s, m, step) {
+				tally["branch"]++
+				continue
+			}
+			if j.Verdict == not && allowed != want {
 				t.Fatalf("%v: allowed %v, and %v when all was seen: %+v\nspec %v\nmodel %v", step, allowed, want, j, s.Transitions, m)
 			}
 			tally[fmt.Sprint(allowed)]++
 		}
 	}
-	for _, kind := range []string{"literal", "forbidden", "true", "false"} {
+	for _, kind := range []string{"literal", "forbidden", "branch", "true", "false"} {
 		if tally[kind] < 200 {
 			t.Errorf("few examples of %s: %v", kind, tally)
 		}
 	}
+}
+
+// lacksBranch reports whether a model with the names of its specification has not gone some way from the source of a step: a way
+// with the step's action or, for an internal step, any.
+func lacksBranch(s *spec.Specification, m []Transition, step Transition) bool {
+	return slices.ContainsFunc(s.Transitions, func(way Transition) bool {
+		gone := func(t Transition) bool {
+			return t.From == step.From && t.Action == way.Action && alike(s, t.To, way.To)
+		}
+		return (way.Action == step.Action || step.Action == spec.Internal) && alike(s, way.From, step.From) && !slices.ContainsFunc(m, gone)
+	})
 }
 
 // A forbidden step in the model makes no difference to what is allowed either.

@@ -11,6 +11,7 @@ import (
 // A step is not to blame if other steps are missing or wrong. So if the model is not equivalent
 // even without the step, "the model" means here the completed model: the model as it will be once
 // everything in the specification has been seen, without the steps that the specification forbids.
+// In a branch that the model never took, the target of a step need not behave as it should yet.
 const (
 	// ReasonAllowed: the model does not have the step, and stays equivalent with it; or the
 	// specification has the step, and it only looks wrong because other steps are missing.

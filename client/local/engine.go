@@ -61,7 +61,7 @@ type engine struct {
 	lastReport   position // the newest reports for which the watches were woken
 	failed       error    // never changes once broken is closed
 
-	cache *model.Cache[api.ModelKey, uint64]
+	cache *model.Cache[api.ModelKey, pendingKey]
 	// service answers the requests about models, and follower keeps the shard in step with the catalog.
 	service  *models.Service
 	follower *models.Follower
@@ -85,7 +85,7 @@ func newEngine(ctx context.Context, opts Options, st storage) (*engine, error) {
 	e := &engine{
 		opts: opts, storage: st, catalog: fsm.NewCatalog(), state: st.state(),
 		jobs: make(chan *job), stop: make(chan struct{}), stopped: make(chan struct{}), broken: make(chan struct{}),
-		snapshotting: make(chan struct{}, 1), cache: model.NewCache[api.ModelKey, uint64](model.CacheLimits{}),
+		snapshotting: make(chan struct{}, 1), cache: model.NewCache[api.ModelKey, pendingKey](model.CacheLimits{}),
 		judging: map[fsm.StepRef]bool{}, turns: map[fsm.SpecKey]chan struct{}{},
 	}
 	if e.state != nil {

@@ -65,7 +65,7 @@ func TestOneModelThatCannotBeJudged(t *testing.T) {
 	}
 	broken, _ := e.catalog.Model(key("a"))
 	e.mu.Lock()
-	e.cache = model.NewCache[api.ModelKey, uint64](model.CacheLimits{})
+	e.cache = model.NewCache[api.ModelKey, pendingKey](model.CacheLimits{})
 	e.cache.Keep(api.ModelKey{Spec: broken.Key, Version: broken.Version}, &model.Checker{})
 	e.jointly = false
 	e.mu.Unlock()

@@ -14,6 +14,12 @@ import (
 // concurrently: a specification with hard models must not take all processors.
 const maxComputing = 2
 
+// pendingKey names what a judgement depends on besides the model: the version of the pending deviations, and Case.Accepted.
+type pendingKey struct {
+	version  uint64
+	accepted int
+}
+
 // judgeRest starts to judge the steps that awaited a verdict when the last process ended.
 func (e *engine) judgeRest() {
 	var after fsm.StepRef
@@ -81,7 +87,7 @@ func (e *engine) compute(c fsm.Case) (j model.Judgement, err error) {
 		}
 	}()
 	key := api.ModelKey{Spec: c.Spec, Version: c.ModelVersion}
-	return e.cache.Judge(key, c.PendingVersion, c.Transition, func() (model.Versions, error) { return api.Evidence(e.shard, c) })
+	return e.cache.Judge(key, pendingKey{c.PendingVersion, c.Accepted}, c.Transition, func() (model.Versions, error) { return api.Evidence(e.shard, c) })
 }
 
 // awaitVerdict returns the answer about a step once the step is judged, or the pending

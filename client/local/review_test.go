@@ -33,7 +33,7 @@ func TestComparisonFails(t *testing.T) {
 	known := []*typesv1.Transition{{Action: "__initialisation__", To: "s"}, {From: "s", Action: "a", To: "s"}}
 	must(m.ImportModel(ctx, "order", false, known))(t)
 	st, _ := e.catalog.Model(fsm.SpecKey{Namespace: "default", Name: "order", Version: 1})
-	e.cache = model.NewCache[api.ModelKey, uint64](model.CacheLimits{})
+	e.cache = model.NewCache[api.ModelKey, pendingKey](model.CacheLimits{})
 	e.cache.Keep(api.ModelKey{Spec: st.Key, Version: st.Version}, &model.Checker{}) // panics
 	accept := client.Acceptance{Review: client.Review{Spec: "order", Transitions: known, Owner: "o", Reason: "r"}}
 	var failed *client.Error
@@ -113,5 +113,32 @@ func TestRefusedSealOnAFullDisk(t *testing.T) {
 			t.Errorf("with room for %d entries: %v, want %v", room, err, want)
 		}
 		closed(t, m)
+	}
+}
+
+// An acceptance of a transition that the model has already leaves its version as it is. It still changes how other steps are judged.
+func TestAnAcceptanceOutdatesJudgements(t *testing.T) {
+	conformanceAfter := func(judgedBefore bool) string {
+		ctx, m := testContext(t), open(t, Options{})
+		defer closed(t, m)
+		own := steps([3]string{"cart", "pay", "paid"}, [3]string{"paid", "ship", "shipped"})
+		must(m.ApplySpecification(ctx, &typesv1.Specification{Name: "order", Transitions: own, OnMissingModel: typesv1.OnMissingModel_ON_MISSING_MODEL_REJECT}))(t)
+		// Only the second import makes the second payment reachable, so that nobody has answered for it.
+		twice := steps([3]string{"PAID", "pay", "TWICE"})
+		must(m.ImportModel(ctx, "order", false, append(steps([3]string{"", "__initialisation__", "CART"}), twice...)))(t)
+		must(m.ImportModel(ctx, "order", false, steps([3]string{"CART", "pay", "PAID"})))(t)
+		ship := func(id string) string {
+			must(m.Mock(ctx, "order", id, "TWICE"))(t)
+			return must(m.Transition(ctx, id, "ship", "SHIPPED"))(t).GetConformance()
+		}
+		if judgedBefore {
+			ship("o1")
+		}
+		review := client.Review{Spec: "order", Transitions: twice, Owner: "o", Reason: "until it is fixed"}
+		must(m.AcceptDeviations(ctx, client.Acceptance{Review: review, Force: true}))(t)
+		return ship("o2")
+	}
+	if fresh, again := conformanceAfter(false), conformanceAfter(true); fresh != client.ConformanceUnclear || again != fresh {
+		t.Errorf("the step is %s, and %s if it was also taken before the acceptance; want unclear", fresh, again)
 	}
 }
