@@ -70,6 +70,29 @@ func TestElixirExample(t *testing.T) {
 	}
 }
 
+// TestElixirReadsConformance: a step that breaks a rule has the verdict of a correct one.
+func TestElixirReadsConformance(t *testing.T) {
+	s, e := startElixir(t)
+	t.Setenv("DOCS", e.docs)
+	for name, text := range map[string]string{
+		"door.yaml": "{name: door, model: specification, transitions: [[shut, knock, shut]], rules: [{name: once, action: knock, require: count.knock == 0}]}",
+		"knock.exs": `
+for file <- ["spex_json.ex", "spex_service.ex"], do: Code.require_file(file, System.fetch_env!("DOCS"))
+{:ok, _} = Supervisor.start_link([{SpexService, url: System.fetch_env!("SPEX_URL")}], strategy: :one_for_one)
+:ok = SpexService.init_instance("door", 1)
+:ok = SpexService.transition(1, :knock, :shut)
+{:error, %{reason: :rule_broken, message: message}} = SpexService.transition(1, :knock, :shut)
+true = message =~ "once"
+`,
+	} {
+		if err := os.WriteFile(filepath.Join(e.dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.spex("spec", "apply", filepath.Join(e.dir, "door.yaml"))
+	e.run(filepath.Join(e.dir, "knock.exs"))
+}
+
 // library is an application that uses the Elixir library. It has the functions that the library
 // generates for a specification.
 const library = `

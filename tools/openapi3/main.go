@@ -45,7 +45,7 @@ func run(args []string, descriptors io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("convert the description: %w", err)
 	}
-	if err := markNullable(doc.Components.Schemas, descriptors); err != nil {
+	if err := markFields(doc.Components.Schemas, descriptors); err != nil {
 		return fmt.Errorf("read the descriptors from standard input: %w", err)
 	}
 	addBearerScheme(doc)
@@ -83,9 +83,9 @@ func merged(generated, handwritten string) (*openapi2.T, error) {
 	return &doc, nil
 }
 
-// markNullable marks the fields that hold a message, a time or a duration: responses have null
-// for those that are not set.
-func markNullable(schemas openapi3.Schemas, descriptors io.Reader) error {
+// markFields marks the fields that hold a message, a time or a duration as nullable: responses have null
+// for those that are not set. It also marks those that are deprecated.
+func markFields(schemas openapi3.Schemas, descriptors io.Reader) error {
 	data, err := io.ReadAll(descriptors)
 	if err != nil {
 		return err
@@ -109,17 +109,35 @@ func markNullable(schemas openapi3.Schemas, descriptors io.Reader) error {
 		}
 		for name, property := range schema.Value.Properties {
 			field := message.Fields().ByName(protoreflect.Name(name))
-			if field == nil || field.Message() == nil || field.Cardinality() == protoreflect.Repeated {
-				continue
+			if field != nil {
+				schema.Value.Properties[name] = marked(property, field)
 			}
-			if property.Ref != "" { // nothing may stand beside a reference
-				property = (&openapi3.Schema{Type: &openapi3.Types{openapi3.TypeObject}, AllOf: openapi3.SchemaRefs{property}}).NewRef()
-				schema.Value.Properties[name] = property
-			}
-			property.Value.Nullable = true
 		}
 	}
 	return nil
+}
+
+// marked returns the property of a field with its marks. A field is deprecated if a line of its comment begins with
+// "Deprecated:". The option of protobuf would make linters fail for every Go program that reads the field, and for the servers
+// that must still fill it.
+func marked(property *openapi3.SchemaRef, field protoreflect.FieldDescriptor) *openapi3.SchemaRef {
+	comment := field.ParentFile().SourceLocations().ByDescriptor(field).LeadingComments
+	nullable := field.Message() != nil && field.Cardinality() != protoreflect.Repeated
+	deprecated := strings.Contains("\n"+comment, "\n Deprecated:")
+	if !nullable && !deprecated {
+		return property
+	}
+	if property.Ref != "" { // nothing may stand beside a reference
+		property = (&openapi3.Schema{AllOf: openapi3.SchemaRefs{property}}).NewRef()
+		if nullable {
+			property.Value.Type = &openapi3.Types{openapi3.TypeObject}
+		}
+	}
+	property.Value.Nullable = nullable
+	if deprecated {
+		property.Value.Deprecated, property.Value.Description = true, strings.ReplaceAll(strings.TrimSpace(comment), "\n ", "\n")
+	}
+	return property
 }
 
 func addBearerScheme(doc *openapi3.T) {

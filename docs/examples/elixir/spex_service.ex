@@ -102,15 +102,16 @@ defmodule SpexService do
     end
   end
 
-  # The step is stored all the same, since it did happen. A run can be forbidden although no step of it is so alone.
-  defp rejection(%{"verdict" => verdict, "seq" => seq, "run_violation" => %{"found_seq" => seq} = run})
-       when verdict != "VERDICT_DEVIATION_NOT_EQUIVALENT",
-       do: %Error{reason: :run_violation, message: run["explanation"]}
+  # The step is stored all the same, since it did happen.
+  defp rejection(step), do: %Error{reason: reason(step), message: step["explanation"]}
 
-  defp rejection(%{"verdict" => "VERDICT_" <> verdict, "judgement" => judgement}),
-    do: %Error{reason: atom(verdict), message: judgement["explanation"]}
+  # A run can be forbidden although no step of it is so alone. The last two reasons have the names that the library gives them.
+  defp reason(%{"conformance" => "forbidden", "broken_rules" => [_ | _]}), do: :rule_broken
+  defp reason(%{"conformance" => "forbidden", "judgement" => %{"reason" => "RUN_VIOLATION"}}), do: :run_violation
+  defp reason(%{"conformance" => "forbidden"}), do: :deviation_not_equivalent
+  defp reason(_new_or_unclear), do: :deviation_still_equivalent
 
-  # The service has some forty reasons and verdicts.
+  # The service has some forty reasons.
   defp atom(name), do: name |> String.downcase() |> String.to_atom()
 
   defp ok!(:ok), do: :ok

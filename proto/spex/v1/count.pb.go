@@ -101,6 +101,7 @@ type CountInstancesResponse struct {
 	Instances uint64 `protobuf:"varint,3,opt,name=instances,proto3" json:"instances,omitempty"`
 	OffModel  uint64 `protobuf:"varint,4,opt,name=off_model,json=offModel,proto3" json:"off_model,omitempty"`
 	Overdue   uint64 `protobuf:"varint,5,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	Deviating uint64 `protobuf:"varint,950,opt,name=deviating,proto3" json:"deviating,omitempty"`
 	// The shards whose instances are missing in all numbers.
 	Failures      []*ShardFailure `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"`
 	Reads         []*ReadInfo     `protobuf:"bytes,7,rep,name=reads,proto3" json:"reads,omitempty"`
@@ -173,6 +174,13 @@ func (x *CountInstancesResponse) GetOverdue() uint64 {
 	return 0
 }
 
+func (x *CountInstancesResponse) GetDeviating() uint64 {
+	if x != nil {
+		return x.Deviating
+	}
+	return 0
+}
+
 func (x *CountInstancesResponse) GetFailures() []*ShardFailure {
 	if x != nil {
 		return x.Failures
@@ -201,7 +209,10 @@ type StateCount struct {
 	// How many of them have taken a step that the model does not have.
 	OffModel uint64 `protobuf:"varint,6,opt,name=off_model,json=offModel,proto3" json:"off_model,omitempty"`
 	// How many of them are overdue now, by a timeout or by a rule.
-	Overdue       uint64 `protobuf:"varint,7,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	Overdue uint64 `protobuf:"varint,7,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	// How many of them are off_model or overdue, have taken a forbidden step, or have broken a rule or
+	// missed its deadline. A node of an earlier release counts only the larger of off_model and overdue.
+	Deviating     uint64 `protobuf:"varint,950,opt,name=deviating,proto3" json:"deviating,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -285,6 +296,13 @@ func (x *StateCount) GetOverdue() uint64 {
 	return 0
 }
 
+func (x *StateCount) GetDeviating() uint64 {
+	if x != nil {
+		return x.Deviating
+	}
+	return 0
+}
+
 var File_spex_v1_count_proto protoreflect.FileDescriptor
 
 const file_spex_v1_count_proto_rawDesc = "" +
@@ -294,15 +312,16 @@ const file_spex_v1_count_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\rR\x05limit\"\x94\x02\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\"\xb3\x02\n" +
 	"\x16CountInstancesResponse\x12+\n" +
 	"\x06states\x18\x01 \x03(\v2\x13.spex.v1.StateCountR\x06states\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12\x1c\n" +
 	"\tinstances\x18\x03 \x01(\x04R\tinstances\x12\x1b\n" +
 	"\toff_model\x18\x04 \x01(\x04R\boffModel\x12\x18\n" +
-	"\aoverdue\x18\x05 \x01(\x04R\aoverdue\x121\n" +
+	"\aoverdue\x18\x05 \x01(\x04R\aoverdue\x12\x1d\n" +
+	"\tdeviating\x18\xb6\a \x01(\x04R\tdeviating\x121\n" +
 	"\bfailures\x18\x06 \x03(\v2\x15.spex.v1.ShardFailureR\bfailures\x12'\n" +
-	"\x05reads\x18\a \x03(\v2\x11.spex.v1.ReadInfoR\x05reads\"\xc4\x01\n" +
+	"\x05reads\x18\a \x03(\v2\x11.spex.v1.ReadInfoR\x05reads\"\xe3\x01\n" +
 	"\n" +
 	"StateCount\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
@@ -311,7 +330,8 @@ const file_spex_v1_count_proto_rawDesc = "" +
 	"\x05other\x18\x04 \x01(\bR\x05other\x12\x1c\n" +
 	"\tinstances\x18\x05 \x01(\x04R\tinstances\x12\x1b\n" +
 	"\toff_model\x18\x06 \x01(\x04R\boffModel\x12\x18\n" +
-	"\aoverdue\x18\a \x01(\x04R\aoverdue2a\n" +
+	"\aoverdue\x18\a \x01(\x04R\aoverdue\x12\x1d\n" +
+	"\tdeviating\x18\xb6\a \x01(\x04R\tdeviating2a\n" +
 	"\fCountService\x12Q\n" +
 	"\x0eCountInstances\x12\x1e.spex.v1.CountInstancesRequest\x1a\x1f.spex.v1.CountInstancesResponseB-Z+github.com/spexio/spex/proto/spex/v1;spexv1b\x06proto3"
 

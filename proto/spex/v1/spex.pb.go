@@ -1369,14 +1369,17 @@ type StepResponse struct {
 	FromState   string                 `protobuf:"bytes,5,opt,name=from_state,json=fromState,proto3" json:"from_state,omitempty"`
 	Action      string                 `protobuf:"bytes,6,opt,name=action,proto3" json:"action,omitempty"`
 	State       string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
-	Verdict     v1.Verdict             `protobuf:"varint,8,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
-	// Set once Spex has judged a step that the model did not know.
+	// Whether the model has the step. It is VERDICT_OK also for a step that breaks a rule.
+	// Deprecated: read conformance.
+	Verdict v1.Verdict `protobuf:"varint,8,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
+	// Set once Spex has judged a step that the model did not know. It says nothing about rules: read conformance and explanation first.
 	Judgement *v1.Judgement `protobuf:"bytes,9,opt,name=judgement,proto3" json:"judgement,omitempty"`
 	// The error policy of the specification rejects the verdict. The step is stored nevertheless.
 	Rejected bool `protobuf:"varint,10,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	// The request was already applied; this is its first response again.
 	Duplicate bool `protobuf:"varint,11,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// The instance left the model at an earlier step or at this one.
+	// Deprecated: read conformance, of the step or of its instance.
 	OffModel     bool   `protobuf:"varint,12,opt,name=off_model,json=offModel,proto3" json:"off_model,omitempty"`
 	Spec         string `protobuf:"bytes,13,opt,name=spec,proto3" json:"spec,omitempty"`
 	SpecVersion  uint64 `protobuf:"varint,14,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
@@ -1388,7 +1391,8 @@ type StepResponse struct {
 	// verdicts of the single steps. Set from the step on at which Spex found this. The
 	// error policy treats that first step as DEVIATION_NOT_EQUIVALENT.
 	RunViolation *v1.RunViolation `protobuf:"bytes,60,opt,name=run_violation,json=runViolation,proto3" json:"run_violation,omitempty"`
-	// The model had not seen the step, and the specification allows it.
+	// The model had not seen the step, and the specification allows it. It is false for a step that is "ok".
+	// Deprecated: read conformance, which is "new" for such a step.
 	Allowed bool `protobuf:"varint,100,opt,name=allowed,proto3" json:"allowed,omitempty"`
 	// The meta data and the last steps of the instance, the oldest first. Set only for
 	// a step that deviates or proves a run violation.
@@ -2721,12 +2725,15 @@ type Step struct {
 	// The time of the log entry.
 	Time      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	Verdict   v1.Verdict             `protobuf:"varint,7,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
-	Judgement *v1.Judgement          `protobuf:"bytes,8,opt,name=judgement,proto3" json:"judgement,omitempty"`
+	// Whether the model has the step. It is VERDICT_OK also for a step that breaks a rule.
+	// Deprecated: read conformance.
+	Verdict   v1.Verdict    `protobuf:"varint,7,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
+	Judgement *v1.Judgement `protobuf:"bytes,8,opt,name=judgement,proto3" json:"judgement,omitempty"`
 	// Set for a step with which the steps of the instance, taken alone, prove a
 	// violation of the specification.
 	RunViolation *v1.RunViolation `protobuf:"bytes,60,opt,name=run_violation,json=runViolation,proto3" json:"run_violation,omitempty"`
 	// See StepResponse.
+	// Deprecated: read conformance, which is "new" for such a step.
 	Allowed     bool       `protobuf:"varint,100,opt,name=allowed,proto3" json:"allowed,omitempty"`
 	Conformance string     `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
 	Explanation string     `protobuf:"bytes,231,opt,name=explanation,proto3" json:"explanation,omitempty"`
@@ -4237,7 +4244,9 @@ type SpecificationInfo struct {
 	Model       *ModelInfo             `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
 	// The name of the caller who applied the newest version; empty if the cluster no longer
 	// has a record of it.
-	AppliedBy     string `protobuf:"bytes,210,opt,name=applied_by,json=appliedBy,proto3" json:"applied_by,omitempty"`
+	AppliedBy string `protobuf:"bytes,210,opt,name=applied_by,json=appliedBy,proto3" json:"applied_by,omitempty"`
+	// What the line `model` of the newest version says; unspecified from a server of an earlier release.
+	FirstModel    v1.FirstModel `protobuf:"varint,950,opt,name=first_model,json=firstModel,proto3,enum=spex.types.v1.FirstModel" json:"first_model,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4319,6 +4328,13 @@ func (x *SpecificationInfo) GetAppliedBy() string {
 		return x.AppliedBy
 	}
 	return ""
+}
+
+func (x *SpecificationInfo) GetFirstModel() v1.FirstModel {
+	if x != nil {
+		return x.FirstModel
+	}
+	return v1.FirstModel(0)
 }
 
 type ListSpecificationsResponse struct {
@@ -10036,7 +10052,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\xd3\x01 \x01(\tR\tpageToken\x12\x1b\n" +
 	"\bcontains\x18\xd4\x01 \x01(\tR\bcontains\x122\n" +
-	"\x05order\x18\xd5\x01 \x01(\x0e2\x1b.spex.v1.SpecificationOrderR\x05order\"\x80\x02\n" +
+	"\x05order\x18\xd5\x01 \x01(\x0e2\x1b.spex.v1.SpecificationOrderR\x05order\"\xbd\x02\n" +
 	"\x11SpecificationInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x16\n" +
@@ -10046,7 +10062,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"applied_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tappliedAt\x12(\n" +
 	"\x05model\x18\x06 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12\x1e\n" +
 	"\n" +
-	"applied_by\x18\xd2\x01 \x01(\tR\tappliedBy\"\xe0\x01\n" +
+	"applied_by\x18\xd2\x01 \x01(\tR\tappliedBy\x12;\n" +
+	"\vfirst_model\x18\xb6\a \x01(\x0e2\x19.spex.types.v1.FirstModelR\n" +
+	"firstModel\"\xe0\x01\n" +
 	"\x1aListSpecificationsResponse\x12B\n" +
 	"\x0especifications\x18\x01 \x03(\v2\x1a.spex.v1.SpecificationInfoR\x0especifications\x12'\n" +
 	"\x0fnext_page_token\x18\xd2\x01 \x01(\tR\rnextPageToken\x12\x15\n" +
@@ -10857,181 +10875,182 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	2,   // 86: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
 	122, // 87: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
 	50,  // 88: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	45,  // 89: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	133, // 90: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 91: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	34,  // 92: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	50,  // 93: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	135, // 94: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	54,  // 95: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	56,  // 96: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	34,  // 97: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	122, // 98: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	122, // 99: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	55,  // 100: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	55,  // 101: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	122, // 102: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	135, // 103: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	135, // 104: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 105: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	58,  // 106: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 107: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	50,  // 108: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	135, // 109: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	58,  // 110: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	50,  // 111: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	135, // 112: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	50,  // 113: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 114: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	135, // 115: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 116: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	122, // 117: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	122, // 118: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	135, // 119: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	125, // 120: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	122, // 121: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	122, // 122: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	136, // 123: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	67,  // 124: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	127, // 125: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 126: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 127: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	122, // 128: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	122, // 129: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	137, // 130: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	122, // 131: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	122, // 132: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	135, // 133: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	122, // 134: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 135: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	69,  // 136: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	69,  // 137: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	135, // 138: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 139: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	138, // 140: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	122, // 141: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	122, // 142: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	122, // 143: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	135, // 144: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 145: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 146: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 147: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	135, // 148: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 149: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	79,  // 150: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	77,  // 151: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	78,  // 152: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	66,  // 153: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 154: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	84,  // 155: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	82,  // 156: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	139, // 157: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	140, // 158: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	83,  // 159: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	122, // 160: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	129, // 161: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	122, // 162: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	141, // 163: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	142, // 164: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	143, // 165: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 166: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	144, // 167: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	87,  // 168: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	86,  // 169: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	88,  // 170: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	88,  // 171: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	90,  // 172: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	91,  // 173: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	141, // 174: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	94,  // 175: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	94,  // 176: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	141, // 177: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	94,  // 178: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 179: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	141, // 180: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	99,  // 181: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	99,  // 182: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	99,  // 183: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	100, // 184: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	91,  // 185: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 186: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	141, // 187: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	113, // 188: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 189: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 190: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 191: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 192: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 193: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 194: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 195: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 196: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 197: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 198: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 199: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 200: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 201: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 202: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 203: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 204: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 205: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 206: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 207: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 208: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 209: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	68,  // 210: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	71,  // 211: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	73,  // 212: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	76,  // 213: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	85,  // 214: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	92,  // 215: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	95,  // 216: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	97,  // 217: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	101, // 218: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	103, // 219: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	105, // 220: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	107, // 221: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	109, // 222: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	111, // 223: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 224: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 225: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 226: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 227: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 228: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 229: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 230: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 231: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 232: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 233: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 234: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 235: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 236: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 237: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 238: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 239: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 240: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 241: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 242: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 243: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	81,  // 244: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	70,  // 245: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	72,  // 246: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	75,  // 247: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	80,  // 248: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	89,  // 249: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	93,  // 250: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	96,  // 251: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	98,  // 252: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	102, // 253: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	104, // 254: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	106, // 255: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	108, // 256: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	110, // 257: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	112, // 258: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	224, // [224:259] is the sub-list for method output_type
-	189, // [189:224] is the sub-list for method input_type
-	189, // [189:189] is the sub-list for extension type_name
-	189, // [189:189] is the sub-list for extension extendee
-	0,   // [0:189] is the sub-list for field type_name
+	134, // 89: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	45,  // 90: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	133, // 91: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 92: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	34,  // 93: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	50,  // 94: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	135, // 95: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	54,  // 96: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	56,  // 97: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	34,  // 98: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	122, // 99: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	122, // 100: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	55,  // 101: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	55,  // 102: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	122, // 103: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	135, // 104: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	135, // 105: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 106: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	58,  // 107: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 108: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	50,  // 109: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	135, // 110: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	58,  // 111: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	50,  // 112: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	135, // 113: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	50,  // 114: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 115: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	135, // 116: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 117: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	122, // 118: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	122, // 119: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	135, // 120: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	125, // 121: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	122, // 122: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	122, // 123: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	136, // 124: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	67,  // 125: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	127, // 126: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 127: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 128: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	122, // 129: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	122, // 130: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	137, // 131: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	122, // 132: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	122, // 133: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	135, // 134: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	122, // 135: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 136: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	69,  // 137: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	69,  // 138: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	135, // 139: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 140: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	138, // 141: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	122, // 142: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	122, // 143: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	122, // 144: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	135, // 145: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 146: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 147: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 148: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	135, // 149: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 150: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	79,  // 151: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	77,  // 152: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	78,  // 153: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	66,  // 154: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 155: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	84,  // 156: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	82,  // 157: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	139, // 158: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	140, // 159: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	83,  // 160: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	122, // 161: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	129, // 162: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	122, // 163: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	141, // 164: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	142, // 165: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	143, // 166: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 167: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	144, // 168: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	87,  // 169: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	86,  // 170: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	88,  // 171: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	88,  // 172: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	90,  // 173: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	91,  // 174: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	141, // 175: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	94,  // 176: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	94,  // 177: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	141, // 178: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	94,  // 179: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 180: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	141, // 181: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	99,  // 182: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	99,  // 183: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	99,  // 184: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	100, // 185: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	91,  // 186: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 187: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	141, // 188: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	113, // 189: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 190: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 191: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 192: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 193: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 194: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 195: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 196: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 197: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 198: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 199: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 200: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 201: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 202: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 203: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 204: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 205: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 206: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 207: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 208: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 209: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 210: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	68,  // 211: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	71,  // 212: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	73,  // 213: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	76,  // 214: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	85,  // 215: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	92,  // 216: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	95,  // 217: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	97,  // 218: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	101, // 219: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	103, // 220: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	105, // 221: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	107, // 222: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	109, // 223: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	111, // 224: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 225: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 226: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 227: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 228: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 229: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 230: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 231: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 232: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 233: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 234: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 235: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 236: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 237: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 238: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 239: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 240: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 241: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 242: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 243: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 244: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	81,  // 245: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	70,  // 246: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	72,  // 247: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	75,  // 248: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	80,  // 249: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	89,  // 250: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	93,  // 251: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	96,  // 252: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	98,  // 253: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	102, // 254: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	104, // 255: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	106, // 256: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	108, // 257: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	110, // 258: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	112, // 259: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	225, // [225:260] is the sub-list for method output_type
+	190, // [190:225] is the sub-list for method input_type
+	190, // [190:190] is the sub-list for extension type_name
+	190, // [190:190] is the sub-list for extension extendee
+	0,   // [0:190] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

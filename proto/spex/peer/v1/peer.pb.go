@@ -9,16 +9,14 @@
 package peerv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-
 	v12 "github.com/spexio/spex/proto/spex/state/v1"
 	v11 "github.com/spexio/spex/proto/spex/types/v1"
 	v1 "github.com/spexio/spex/proto/spex/v1"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
