@@ -15,6 +15,8 @@ type identifiers struct {
 	// given has every identifier that ID returned. Its value is true if ID had been called before
 	// for the same test and name.
 	given map[string]bool
+	// tests has the name of the test for each identifier that ID returned.
+	tests map[string]string
 }
 
 var ids identifiers
@@ -26,7 +28,26 @@ var ids identifiers
 // The first identifier is the name of the test, a slash and name; the next ones end in #2, #3
 // and so on. An identifier that a test or the code under test creates without ID must also be
 // new in each run of the test.
-func ID(t testing.TB, name string) string { return ids.next(t.Name() + "/" + name) }
+func ID(t testing.TB, name string) string {
+	id := ids.next(t.Name() + "/" + name)
+	ids.mu.Lock()
+	defer ids.mu.Unlock()
+	if ids.tests == nil {
+		ids.tests = make(map[string]string)
+	}
+	ids.tests[id] = t.Name()
+	return id
+}
+
+// describe names an instance and its test, for a report.
+func (i *identifiers) describe(id string) string {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if test, ok := i.tests[id]; ok {
+		return fmt.Sprintf("the instance %q in %s", id, test)
+	}
+	return fmt.Sprintf("the instance %q (name it with spextest.ID to see its test)", id)
+}
 
 func (i *identifiers) next(first string) string {
 	i.mu.Lock()
@@ -59,5 +80,5 @@ func (i *identifiers) repeated(id string) bool {
 func (i *identifiers) reset() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.asked, i.given = nil, nil
+	i.asked, i.given, i.tests = nil, nil, nil
 }

@@ -13,6 +13,9 @@
 // The run also fails when a step broke a rule, or the deadline of a rule passed while the tests ran, even
 // if only some of them ran. Unchecked rules are reported, and do not fail it.
 //
+// The run fails in the same way when an asynchronous step was refused, for example for an unknown specification or instance: nothing has
+// checked that step. The report names the instance and, if ID made its identifier, the test.
+//
 // With the line `model: specification`, a step to another state than the one that the specification
 // names is forbidden too. If a specification does not have that line, the program may have more
 // states than the specification. The run then also fails when the tests have not shown everything
@@ -176,7 +179,7 @@ func Output(w io.Writer) Option { return func(c *config) { c.output = w } }
 
 // Run runs the tests of m, a *testing.M, and returns the exit status for the process: that of
 // the tests when they failed, 1 when a model is not equivalent to its specification or cannot
-// be written, or when a rule was violated, else 0.
+// be written, or when a rule was violated or an asynchronous step refused, else 0.
 func Run(m interface{ Run() int }, opts ...Option) int {
 	c := &config{output: os.Stderr, partial: partialRun}
 	for _, o := range opts {
@@ -198,7 +201,8 @@ func (c *config) run(m interface{ Run() int }) (code int, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	manager, err := local.Open(ctx, local.Options{})
+	var refused refusals
+	manager, err := local.Open(ctx, local.Options{ManagerOptions: client.ManagerOptions{Async: client.Async{OnError: refused.add}}})
 	if err != nil {
 		return 1, err
 	}
@@ -235,6 +239,9 @@ func (c *config) run(m interface{ Run() int }) (code int, err error) {
 	violated, err := c.reportRules(ctx, manager)
 	if err != nil {
 		return code, err
+	}
+	if refused.report(c.output) && !c.report {
+		code = max(code, 1)
 	}
 	if code != 0 {
 		fmt.Fprintln(c.output, "spextest: the tests failed, so the models stay as they are")
