@@ -27,6 +27,10 @@ func (s shelf) Models(context.Context) ([]*spexv1.ModelInfo, error) {
 	return infos, nil
 }
 
+func (shelf) GetSpecification(_ context.Context, name string, _ uint64) (*typesv1.Specification, uint64, error) {
+	return &typesv1.Specification{Name: name}, 1, nil
+}
+
 func (s shelf) GetModel(_ context.Context, spec string, _ uint64) (*spexv1.ModelInfo, []*typesv1.Transition, error) {
 	return nil, []*typesv1.Transition{{From: "new", Action: "go", To: s.to[spec]}}, nil
 }

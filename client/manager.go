@@ -125,6 +125,8 @@ func (c *Client) Models(ctx context.Context) ([]*spexv1.ModelInfo, error) {
 // file states "true": the model then learns after the import, and its seal decides about these
 // transitions. ExportModels returns an error for a model that it cannot write (a .spex file cannot
 // have names with " --[" in them), and still writes the other models.
+//
+// With `model: specification`, a file has the transitions that instances took, also forbidden ones, and those that were accepted.
 func (c *Client) ExportModels(ctx context.Context, dir string) ([]string, error) {
 	return ExportModels(ctx, c, dir)
 }
@@ -246,7 +248,7 @@ func ExportModels(ctx context.Context, m Manager, dir string) ([]string, error) 
 	var paths []string
 	var failures []error
 	for _, info := range slices.DeleteFunc(models, func(i *spexv1.ModelInfo) bool { return !exportable(i) }) {
-		_, transitions, err := m.GetModel(ctx, info.GetSpec(), info.GetSpecVersion())
+		transitions, err := exported(ctx, m, info)
 		if err != nil {
 			failures = append(failures, fmt.Errorf("client: export the model of %q: %w", info.GetSpec(), err))
 			break
@@ -256,7 +258,7 @@ func ExportModels(ctx context.Context, m Manager, dir string) ([]string, error) 
 			failures = append(failures, fmt.Errorf("client: export the model of %q: %w", info.GetSpec(), err))
 			break
 		}
-		path, err := writeModel(dir, &model.File{Spec: info.GetSpec(), Learning: open, Transitions: modelTransitions(transitions)})
+		path, err := writeModel(dir, &model.File{Spec: info.GetSpec(), Learning: open, Transitions: transitions})
 		if err != nil {
 			failures = append(failures, fmt.Errorf("client: export the model of %q: %w", info.GetSpec(), err))
 			continue

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/model/picture"
 )
 
@@ -42,6 +44,9 @@ difference, a shortest run that shows it, and what was never seen. The kinds are
 EXTRA_BEHAVIOUR (the model does something forbidden), COVERAGE_GAP (the model does nothing
 forbidden, but lacks parts of the specification) and BRANCHING_MISMATCH (choices are made
 at different points).
+
+With 'model: specification', states are also compared by name. The command does not check
+rules and timeouts: 'spex deviations' does.
 
 The command warns about models that are still learning and about specifications without
 a model. With --strict each of them makes the exit status 1.`,
@@ -77,6 +82,7 @@ a model. With --strict each of them makes the exit status 1.`,
 			return err
 		}
 		warnAboutModels(a, out)
+		noteOtherGate(a, specs, out)
 		return checkOutcome(out, strict)
 	}
 	cmd.Flags().StringArrayVar(&specDirs, "specs", nil, "YAML `file` or directory of specifications, repeatable")
@@ -129,6 +135,16 @@ func warnAboutModels(a *cli.App, out checkJSON) {
 	}
 	for _, name := range out.SpecsWithoutModel {
 		a.Warnf("the specification %s has no model", name)
+	}
+}
+
+// noteOtherGate says what to do if a specification with `model: specification` has failed the check.
+func noteOtherGate(a *cli.App, specs map[string]loadedSpec, out checkJSON) {
+	for _, m := range out.Models {
+		if s, ok := specs[m.Spec]; ok && m.Equivalent != nil && !*m.Equivalent && lookup.Judges(s.spec.Proto()) {
+			a.Notef("%s passes only if instances took every transition of %s, and no other. To fail only for what went wrong, rules and timeouts included, "+
+				"run 'spex deviations --spec %s --fail-on-deviation' instead.", m.File, m.Spec, view.ShellWord(m.Spec))
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/specfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
@@ -176,7 +177,29 @@ func compareModel(out *checkedModelJSON, s *spec.Specification, transitions []mo
 	if !equivalent {
 		out.Reason, out.Explanation = reason, checker.Explain()
 	}
+	if reason, explanation := forbiddenByName(s, transitions); reason != "" {
+		if equivalent { // the report would say so
+			out.Report = nil
+		}
+		out.Equivalent, out.Reason, out.Explanation = new(false), reason, explanation
+	}
 	return nil
+}
+
+// forbiddenByName explains the first transition that a specification with `model: specification` forbids. Equivalence does not find all
+// of them: it ignores the names of states, and what nothing leads to.
+func forbiddenByName(s *spec.Specification, transitions []model.Transition) (reason, explanation string) {
+	definition := s.Proto()
+	if !lookup.Judges(definition) {
+		return "", ""
+	}
+	table := lookup.New(definition)
+	for _, t := range transitions {
+		if _, reason := table.Find(t); reason != "" {
+			return reason, table.Explain(t, reason)
+		}
+	}
+	return "", ""
 }
 
 func decodeFile(path string) (*model.File, error) {

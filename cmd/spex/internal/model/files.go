@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/sys/atomicfile"
+	"github.com/spexio/spex/internal/verdict/happened"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -44,6 +45,9 @@ created if it does not exist.
 
 A model that is still learning is written as closed, so that the file can go into
 production unchanged; --keep-learning writes its real mode.
+
+With 'model: specification', the file has the transitions that instances of the newest
+version took, also forbidden ones, and those that were accepted.
 
 A model that cannot be written, for example because a state's name contains " --[",
 is an error; the command still writes the others.`,
@@ -115,6 +119,13 @@ func exportModel(ctx context.Context, a *cli.App, c *client.Client, dir, name st
 			return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
 		}),
 	}
+	seen, checked, err := happened.Read(ctx, c, name, info.GetSpecVersion())
+	if err != nil {
+		return modelExportJSON{}, err
+	}
+	if checked {
+		file.Transitions = seen
+	}
 	if learning && !keepLearning {
 		bad, err := firstForbidden(ctx, c, info, file.Transitions)
 		if err != nil {
@@ -134,7 +145,7 @@ func exportModel(ctx context.Context, a *cli.App, c *client.Client, dir, name st
 	return modelExportJSON{
 		Spec:        name,
 		File:        path,
-		Transitions: len(transitions),
+		Transitions: len(file.Transitions),
 		Learning:    file.Learning,
 		Mode:        view.ModeName(info.GetMode()),
 	}, nil

@@ -1,0 +1,67 @@
+// Package happened finds what instances did under a specification with `model: specification`, for an export. Such a model begins with
+// all transitions of its specification and never takes a forbidden step, so to compare it with the specification would check nothing.
+package happened
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Source is the part of a client.Manager that Read needs.
+type Source interface {
+	GetSpecification(ctx context.Context, name string, version uint64) (*typesv1.Specification, uint64, error)
+	ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*spexv1.GetModelResponse, error)
+	Deviations(ctx context.Context, spec string, limit int) (*spexv1.ListDeviationsResponse, error)
+}
+
+// maxDeviations is the most that a server lists at once.
+const maxDeviations = 10_000
+
+var errIncomplete = errors.New("not all shards could say which steps have happened: see 'spex cluster status', and try again")
+
+// Read returns the transitions that happened under a version of a specification, forbidden ones too, and those that somebody has added to
+// its model, sorted. If the model is learned, it has only these anyway: Read then returns nothing, and ok is false.
+func Read(ctx context.Context, from Source, name string, version uint64) (list []model.Transition, ok bool, err error) {
+	s, version, err := from.GetSpecification(ctx, name, version)
+	if err != nil || !lookup.Judges(s) {
+		return nil, false, err
+	}
+	m, err := from.ReadModel(ctx, &spexv1.GetModelRequest{Spec: name, SpecVersion: version})
+	if err != nil {
+		return nil, false, err
+	}
+	deviations, err := from.Deviations(ctx, name, maxDeviations)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case len(m.GetFailures())+len(deviations.GetFailures()) > 0, len(m.GetActivity()) != len(m.GetTransitions()):
+		return nil, false, errIncomplete
+	case deviations.GetTruncated() && !deviations.GetOnlyOverflow():
+		return nil, false, fmt.Errorf("there are more than %d kinds of deviations: see 'spex deviations'", maxDeviations)
+	}
+	own := map[model.Transition]bool{model.Init(s.GetInitialState()): true}
+	for _, t := range s.GetTransitions() {
+		own[transition(t)] = true
+	}
+	for i, t := range m.GetTransitions() {
+		if m.GetActivity()[i].GetCount() > 0 || !own[transition(t)] {
+			list = append(list, transition(t))
+		}
+	}
+	for _, d := range deviations.GetDeviations() {
+		if d.GetSpecVersion() == version && d.GetTransition() != nil {
+			list = append(list, transition(d.GetTransition()))
+		}
+	}
+	return model.Union(list), true, nil
+}
+
+func transition(t *typesv1.Transition) model.Transition {
+	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
+}
