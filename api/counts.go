@@ -34,7 +34,7 @@ func (r *Reader) Count(req *spexv1.CountInstancesRequest, info *spexv1.ReadInfo)
 		if r.Specs == nil || slices.Contains(r.Specs, c.Spec.Name) {
 			resp.States = append(resp.States, &spexv1.StateCount{
 				Spec: c.Spec.Name, SpecVersion: c.Spec.Version, State: c.State, Other: c.Other,
-				Instances: uint64(c.Instances), OffModel: uint64(c.OffModel), Overdue: uint64(c.Overdue),
+				Instances: uint64(c.Instances), OffModel: uint64(c.OffModel), Overdue: uint64(c.Overdue), Deviating: uint64(c.Deviating),
 			})
 		}
 	}

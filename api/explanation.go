@@ -63,7 +63,7 @@ func (w *originWords) of(o fsm.Outcome, j *typesv1.Judgement) string {
 	case !o.Origin.GetDeviates():
 		how = " An acceptance covers only the step that led there, step "
 	case j.GetReason() == model.ReasonRunViolation:
-		how = " The instance left the model at step "
+		how = " The instance first deviated at step "
 	}
 	if seq := o.Origin.GetSeq(); w.seq != seq || w.how != how {
 		*w = originWords{seq, how, how + strconv.FormatUint(seq, 10) + ": " + transitionOf(o.Origin.GetTransition()).String() + "."}

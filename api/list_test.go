@@ -64,8 +64,8 @@ func TestCounts(t *testing.T) {
 		{Spec: "loop", SpecVersion: 1, Other: true, Instances: 5},
 		{Spec: "loop", SpecVersion: 1, State: "s", Instances: 2, OffModel: 1, Overdue: 2},
 	}}
-	want := &spexv1.CountInstancesResponse{Instances: 12, OffModel: 2, Overdue: 2, Truncated: true, Reads: []*spexv1.ReadInfo{{}}, States: []*spexv1.StateCount{
-		{Spec: "loop", SpecVersion: 1, State: "s", Instances: 6, OffModel: 1, Overdue: 2},
+	want := &spexv1.CountInstancesResponse{Instances: 12, OffModel: 2, Overdue: 2, Deviating: 3, Truncated: true, Reads: []*spexv1.ReadInfo{{}}, States: []*spexv1.StateCount{
+		{Spec: "loop", SpecVersion: 1, State: "s", Instances: 6, OffModel: 1, Overdue: 2, Deviating: 2},
 		{Spec: "loop", SpecVersion: 1, Other: true, Instances: 5},
 	}}
 	if got := MergeCounts([]*spexv1.CountInstancesResponse{other, count()}, 2); !proto.Equal(got, want) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/wire/callctx"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -67,6 +68,7 @@ func ListSpecifications(catalog *fsm.Catalog, req *spexv1.ListSpecificationsRequ
 		info := &spexv1.SpecificationInfo{
 			Name: v.Key.Name, Version: v.Key.Version, Transitions: uint32(len(v.Definition.GetTransitions())),
 			AppliedAt: timestamppb.New(v.AppliedAt), AppliedBy: appliers[v.Key.Name], Model: ModelInfo(v.Model, shards),
+			FirstModel: max(v.Definition.GetFirstModel(), typesv1.FirstModel_FIRST_MODEL_LEARNED),
 		}
 		states := map[string]struct{}{v.Definition.GetInitialState(): {}}
 		for _, t := range v.Definition.GetTransitions() {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"google.golang.org/grpc/codes"
 
@@ -85,8 +84,11 @@ func countOf(in *spexv1.Instance) *spexv1.StateCount {
 	if in.GetOffModel() {
 		one.OffModel = 1
 	}
-	if in.GetTimedOut() || slices.ContainsFunc(in.GetExpected(), (*spexv1.Expectation).GetOverdue) {
+	if protocol.Overdue(in) {
 		one.Overdue = 1
+	}
+	if protocol.Deviating(in) {
+		one.Deviating = 1
 	}
 	return one
 }

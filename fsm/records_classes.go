@@ -231,6 +231,8 @@ type StateCount struct {
 	Other bool
 	// OffModel and Overdue are parts of Instances; see Only.
 	Instances, OffModel, Overdue int
+	// Deviating are those that are off their model or overdue, or have a forbidden step, a broken rule or a missed deadline.
+	Deviating int
 }
 
 // CountStates counts the instances of a namespace by version and state, in that order. An empty spec matches all. Its time does
@@ -255,6 +257,9 @@ func (s *Shard) CountStates(namespace, spec string) []StateCount {
 		}
 		if of.traits.has(isOverdue) {
 			c.Overdue += n
+		}
+		if of.traits.has(hasFindings | isOverdue) {
+			c.Deviating += n
 		}
 	}
 	left := map[uint32]int{}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/verdict/conformance"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -28,11 +29,13 @@ func (s *StateSum) Add(c *spexv1.StateCount) {
 	if s.states == nil {
 		s.states = map[key]*spexv1.StateCount{}
 	}
+	c.Deviating = max(c.Deviating, c.OffModel, c.Overdue) // a node of an earlier release leaves it out
 	k := key{c.Spec, c.State, c.SpecVersion, c.Other}
 	if old := s.states[k]; old != nil {
 		c.Instances += old.Instances
 		c.OffModel += old.OffModel
 		c.Overdue += old.Overdue
+		c.Deviating += old.Deviating
 	}
 	s.states[k] = c
 }
@@ -47,9 +50,21 @@ func (s *StateSum) Fullest(limit int) *spexv1.CountInstancesResponse {
 		resp.Instances += c.Instances
 		resp.OffModel += c.OffModel
 		resp.Overdue += c.Overdue
+		resp.Deviating += c.Deviating
 	}
 	if len(resp.States) > limit {
 		resp.States, resp.Truncated = resp.States[:limit], true
 	}
 	return resp
+}
+
+// Overdue reports whether a step of an instance has not come whose deadline has passed, by a timeout or by a rule.
+func Overdue(in *spexv1.Instance) bool {
+	return in.GetTimedOut() || slices.ContainsFunc(in.GetExpected(), (*spexv1.Expectation).GetOverdue)
+}
+
+// Deviating reports whether an instance counts for StateCount.Deviating.
+func Deviating(in *spexv1.Instance) bool {
+	return in.GetOffModel() || in.GetConformance() == conformance.Forbidden || in.GetRunViolation() != nil ||
+		len(in.GetBrokenRules())+len(in.GetOverdueRules()) > 0 || Overdue(in)
 }
