@@ -20,6 +20,7 @@ prunable =
 
 IO.puts("""
 name: #{spec}
+model: learned
 transition_timeout: #{duration.(spec.transition_timeout())}
 prune_timeout: #{duration.(spec.prune_timeout())}
 prunable_states: #{prunable}

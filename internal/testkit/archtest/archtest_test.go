@@ -56,7 +56,7 @@ var only = map[string][]string{
 	"github.com/spf13/":                   {"cmd/"},
 	// Clients must not inherit it.
 	"github.com/grpc-ecosystem/": {"transport/httpapi", "proto/gateway/spex/v1"},
-	"cel.dev/cel-go/":            {"query", "internal/verdict/rules/compile", "internal/ingest/expr"},
+	"cel.dev/cel-go/":            {"query", "internal/verdict/rules/compile", "internal/ingest/expr", "cmd/spex/internal/typos"},
 	"go.opentelemetry.io/":       {"client/spexotel", "server/tracing"},
 }
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/internal/verdict/specfile"
@@ -28,11 +30,33 @@ const Stdio = "-"
 
 // ParseSpecs reads all files, and shows the warnings of lint. The error joins the problems of all of them.
 func ParseSpecs(a *cli.App, files []string) ([]*spec.Specification, error) {
+	specs, _, err := parseSpecs(a, files, false)
+	return specs, err
+}
+
+// ParseSpecsToApply is like ParseSpecs. It also shows the warning of LintDocument, which matters only to a cluster, and returns the
+// warnings of each specification.
+func ParseSpecsToApply(a *cli.App, files []string) ([]*spec.Specification, [][]string, error) {
+	return parseSpecs(a, files, true)
+}
+
+// LintDocument returns the findings that only the text of a valid specification shows: once it is parsed, a default looks like a choice.
+func LintDocument(s *spec.Specification, data []byte) []spec.Finding {
+	var said struct{ Model string }
+	if s.FirstModel != typesv1.FirstModel_FIRST_MODEL_LEARNED || yaml.Unmarshal(data, &said) != nil || said.Model != "" {
+		return nil
+	}
+	return []spec.Finding{{
+		Severity: spec.Warning, Code: "NO_MODEL", Message: "there is no line model, so steps are not checked until a model is learned or imported",
+		Hint: "add 'model: specification' to check every step, or 'model: learned' if that is meant",
+	}}
+}
+
+func parseSpecs(a *cli.App, files []string, toApply bool) (specs []*spec.Specification, warnings [][]string, err error) {
 	var errs []error
-	var specs []*spec.Specification
 	from := map[string]string{}
 	for _, file := range files {
-		s, err := parseSpec(a, file)
+		s, data, err := parseSpec(a, file)
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -40,13 +64,19 @@ func ParseSpecs(a *cli.App, files []string) ([]*spec.Specification, error) {
 		if other, twice := from[s.Name]; twice {
 			errs = append(errs, fmt.Errorf("%s: the specification %q is in %s too: keep one of them", file, s.Name, other))
 		}
-		for _, warning := range compile.Warnings(s) {
+		found := compile.Warnings(s)
+		if toApply {
+			for _, f := range LintDocument(s, data) {
+				found = append(found, fmt.Sprintf("%s (%s)", f.Message, f.Hint))
+			}
+		}
+		for _, warning := range found {
 			a.Warnf("%s: %s", file, warning)
 		}
 		from[s.Name] = file
-		specs = append(specs, s)
+		specs, warnings = append(specs, s), append(warnings, found)
 	}
-	return specs, errors.Join(errs...)
+	return specs, warnings, errors.Join(errs...)
 }
 
 // fromAnyState finds the transitions from "*" in a file. A specification has only the transitions that they stand for.
@@ -60,16 +90,16 @@ func noteAnyState(a *cli.App, file string, data []byte, s *spec.Specification) {
 	}
 }
 
-func parseSpec(a *cli.App, file string) (*spec.Specification, error) {
+func parseSpec(a *cli.App, file string) (*spec.Specification, []byte, error) {
 	name, data, err := ReadSpecDocument(a, file)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	s, err := DecodeSpec(name, data)
 	if err == nil {
 		noteAnyState(a, name, data, s)
 	}
-	return s, err
+	return s, data, err
 }
 
 // ReadSpecDocument reads a file, or standard input for "-", and returns its name for messages.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/cmd/spex/internal/typos"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -18,6 +18,7 @@ type instanceCountsJSON struct {
 	Instances uint64           `json:"instances"` // all instances, also those in states that `--limit` leaves out
 	OffModel  uint64           `json:"off_model"` // how many of them have left their model
 	Overdue   uint64           `json:"overdue"`   // how many of them are overdue now
+	Deviating uint64           `json:"deviating"` // how many of them are off their model or overdue, or have a forbidden step, a broken rule or a missed deadline
 	States    []stateCountJSON `json:"states"`    // the states that have instances, the fullest first
 	Truncated bool             `json:"truncated"` // more states have instances than `--limit` allows
 
@@ -32,6 +33,7 @@ type stateCountJSON struct {
 	Instances   uint64  `json:"instances"` // the instances in it
 	OffModel    uint64  `json:"off_model"` // how many of them have left their model
 	Overdue     uint64  `json:"overdue"`   // how many of them are overdue now
+	Deviating   uint64  `json:"deviating"` // how many of them deviate, as above
 }
 
 func newInstanceCountCommand(a *cli.App) *cobra.Command {
@@ -39,8 +41,10 @@ func newInstanceCountCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "count",
 		Short: "Show how many instances are in each state",
-		Long: `Show how many instances are in each state, the fullest first, and how many of them have
-left their model or are overdue. The cluster keeps these numbers: it reads no instance.
+		Long: `Show how many instances are in each state, the fullest first, and how many of them deviate:
+they took a step that is not ok, broke a rule, missed its deadline, or are overdue now.
+
+The cluster keeps these numbers: it reads no instance.
 With --where, the command reads the instances that match, as 'spex instance list' does.`,
 		Example: `  spex instance count
   spex instance count --spec order -o json
@@ -48,6 +52,8 @@ With --where, the command reads the instances that match, as 'spex instance list
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
+				selection := typos.Selection{Spec: filter.Spec, Where: filter.Where}
+				selection.WarnOfConstants(cmd.Context(), a, c)
 				counts, err := c.Count(cmd.Context(), filter)
 				var partial *client.PartialError
 				var unevaluated *client.UnevaluatedError
@@ -59,7 +65,7 @@ With --where, the command reads the instances that match, as 'spex instance list
 					out.Unevaluated = unevaluated.Count
 				}
 				if out.Instances == 0 {
-					view.WarnUnknownSpec(cmd.Context(), a, c, filter.Spec)
+					selection.WarnOfNothing(cmd.Context(), a, c)
 				}
 				if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawInstanceCounts(w, p, out, partial != nil) }); err != nil {
 					return err
@@ -80,10 +86,12 @@ With --where, the command reads the instances that match, as 'spex instance list
 func instanceCountsToJSON(namespace string, r *spexv1.CountInstancesResponse) instanceCountsJSON {
 	return instanceCountsJSON{
 		Namespace: namespace, Instances: r.GetInstances(), OffModel: r.GetOffModel(), Overdue: r.GetOverdue(), Truncated: r.GetTruncated(),
+		Deviating: max(r.GetDeviating(), r.GetOffModel(), r.GetOverdue()), // a server of an earlier release leaves it out
 		States: cli.MapSlice(r.GetStates(), func(s *spexv1.StateCount) stateCountJSON {
 			return stateCountJSON{
 				Spec: s.GetSpec(), SpecVersion: s.GetSpecVersion(), State: cli.Optional(s.GetState()),
 				Instances: s.GetInstances(), OffModel: s.GetOffModel(), Overdue: s.GetOverdue(),
+				Deviating: max(s.GetDeviating(), s.GetOffModel(), s.GetOverdue()),
 			}
 		}),
 	}
@@ -99,14 +107,14 @@ func drawInstanceCounts(w io.Writer, p cli.Painter, out instanceCountsJSON, part
 		cli.Printf(w, "No instances%s.\n", where)
 		return
 	}
-	table := cli.NewTable("SPEC", "VERSION", "STATE", "INSTANCES", "OFF MODEL", "OVERDUE")
+	table := cli.NewTable("SPEC", "VERSION", "STATE", "INSTANCES", "DEVIATING", "OVERDUE")
 	for _, s := range out.States {
 		state := "(other states)"
 		if s.State != nil {
 			state = *s.State
 		}
-		table.Row(s.Spec, s.SpecVersion, state, s.Instances, s.OffModel, s.Overdue)
+		table.Row(s.Spec, s.SpecVersion, state, s.Instances, s.Deviating, s.Overdue)
 	}
 	table.Write(w, p)
-	cli.Printf(w, "\n%s%s: %d off their model, %d overdue\n", cli.Plural(out.Instances, "instance"), where, out.OffModel, out.Overdue)
+	cli.Printf(w, "\n%s%s: %d deviating, %d of them overdue\n", cli.Plural(out.Instances, "instance"), where, out.Deviating, out.Overdue)
 }

@@ -28,9 +28,9 @@ func (largeCluster) CountInstances(_ context.Context, req *spexv1.CountInstances
 		return &spexv1.CountInstancesResponse{Failures: []*spexv1.ShardFailure{{Shard: 2, Error: &typesv1.ErrorDetail{Reason: typesv1.Reason_REASON_NO_LEADER}}}}, nil
 	}
 	states := []*spexv1.StateCount{
-		{Spec: "order", SpecVersion: 1, State: "paid", Instances: 87, Overdue: 5}, {Spec: "order", SpecVersion: 2, Other: true, Instances: 3, OffModel: 3},
+		{Spec: "order", SpecVersion: 1, State: "paid", Instances: 87, Overdue: 5, Deviating: 7}, {Spec: "order", SpecVersion: 2, Other: true, Instances: 3, OffModel: 3},
 	}
-	return &spexv1.CountInstancesResponse{States: states[:min(2, req.GetLimit())], Truncated: req.GetLimit() < 2, Instances: 90, OffModel: 3, Overdue: 5}, nil
+	return &spexv1.CountInstancesResponse{States: states[:min(2, req.GetLimit())], Truncated: req.GetLimit() < 2, Instances: 90, OffModel: 3, Overdue: 5, Deviating: 10}, nil
 }
 
 func (c largeCluster) ListInstances(ctx context.Context, req *spexv1.ListInstancesRequest) (*spexv1.ListInstancesResponse, error) {
@@ -66,13 +66,13 @@ func TestCount(t *testing.T) {
 		args, says string
 		status     int
 	}{
-		{"count", `SPEC   VERSION  STATE           INSTANCES  OFF MODEL  OVERDUE
-order        1  paid                   87          0        5
+		{"count", `SPEC   VERSION  STATE           INSTANCES  DEVIATING  OVERDUE
+order        1  paid                   87          7        5
 order        2  (other states)          3          3        0
 
-90 instances: 3 off their model, 5 overdue
+90 instances: 10 deviating, 5 of them overdue
 `, cli.ExitOK},
-		{"count --limit 1", "5 overdue\nMore states have instances", cli.ExitOK},
+		{"count --limit 1", "5 of them overdue\nMore states have instances", cli.ExitOK},
 		{"count -o json", `"state": null`, cli.ExitOK},
 		{"count --namespace leaderless", "No instances on the shards that answered.", cli.ExitFailed},
 	} {

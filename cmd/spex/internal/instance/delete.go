@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/cmd/spex/internal/typos"
 )
 
 func newInstanceDeleteCommand(a *cli.App) *cobra.Command {
@@ -58,7 +58,7 @@ data, use 'spex instance erase' instead.`,
 	cmd.Flags().StringVar(&filter.Where, "where", "", "delete the instances for which this CEL `expression` is true")
 	cmd.Flags().StringVar(&filter.Spec, "spec", "", "only instances of this specification")
 	cmd.Flags().StringVar(&filter.State, "state", "", "only instances in this state")
-	cmd.Flags().Var((*cli.Duration)(&filter.Stuck), "stuck", "only instances without a step for longer than this, in a state that the model can leave")
+	cmd.Flags().Var((*cli.Duration)(&filter.Stuck), "stuck", "only instances without a step for longer than this, in a state that is not terminal")
 	cmd.Flags().BoolVar(&yes, "yes", false, "delete the instances instead of only counting them")
 	return cmd
 }
@@ -87,6 +87,8 @@ func deleteInstance(ctx context.Context, a *cli.App, c *client.Client, id string
 // deleteMatching deletes the instances that filter selects. It shows the result even if some could not
 // be deleted.
 func deleteMatching(ctx context.Context, a *cli.App, c *client.Client, filter client.DeleteFilter) error {
+	selection := typos.Selection{Spec: filter.Spec, State: filter.State, Where: filter.Where}
+	selection.WarnOfConstants(ctx, a, c)
 	var sofar atomic.Pointer[client.Deletion]
 	sofar.Store(&client.Deletion{})
 	filter.Progress = func(d client.Deletion) { sofar.Store(&d) }
@@ -111,7 +113,7 @@ func deleteMatching(ctx context.Context, a *cli.App, c *client.Client, filter cl
 		out.Unevaluated = unevaluated.Count
 	}
 	if out.Matched == 0 {
-		view.WarnUnknownSpec(ctx, a, c, filter.Spec)
+		selection.WarnOfNothing(ctx, a, c)
 	}
 	if failed := a.Emit(out, func(w io.Writer, _ cli.Painter) { drawDeletedMatching(w, out) }); failed != nil {
 		return failed

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/typos"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -95,6 +96,7 @@ stored are not changed.`,
 func (o eraseOptions) run(ctx context.Context, a *cli.App, c *client.Client) error {
 	out := erasureJSON{Namespace: a.Namespace(), DryRun: o.filter.DryRun, Absent: []string{}, WaitingShards: []uint32{}, Nodes: []nodeErasureJSON{}}
 	if !o.status {
+		typos.Selection{Where: o.filter.Where}.WarnOfConstants(ctx, a, c)
 		begun, err := c.Erase(ctx, o.filter)
 		var partial *client.PartialError
 		var unevaluated *client.UnevaluatedError

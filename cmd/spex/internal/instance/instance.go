@@ -201,7 +201,7 @@ func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
 	if len(r.BrokenRules) > 0 && !r.Rejected {
 		l.Add("  note", "not rejected: on_error.rule accepts steps that break a rule")
 	} else if r.Conformance == client.ConformanceForbidden && !r.Rejected {
-		l.Add("  note", "not rejected: the model is learning, or on_error accepts forbidden steps")
+		l.Add("  note", "not rejected: on_error accepts forbidden steps, or Spex is still learning")
 	}
 	if r.Effect == "adopted" && r.Seq > 1 {
 		l.Add("  note", "the instance was unknown, and was adopted in "+r.FromState+" first")

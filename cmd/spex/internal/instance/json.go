@@ -5,8 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -66,6 +68,8 @@ type InstanceJSON struct {
 	SpecVersion uint64            `json:"spec_version"`
 	State       string            `json:"state"`       // its present state
 	Conformance string            `json:"conformance"` // the worst of its steps, in the order `ok`, `new`, `pending`, `unclear`, `forbidden`
+	Deviating   bool              `json:"deviating"`   // it counts as deviating in `spex instance count`, or has lost a step; `conformance` may still be `ok`
+	Overdue     bool              `json:"overdue"`     // a step has not come whose deadline has passed, by a timeout or by a rule
 	Seq         uint64            `json:"seq"`         // the sequence number of its last step
 	Meta        map[string]string `json:"meta"`        // the metadata that it began with
 	Adopted     bool              `json:"adopted"`     // it was first seen in the middle of its life
@@ -181,6 +185,27 @@ func (s stepJSON) notes() []string {
 	return notes
 }
 
+// conformanceCell returns the conformance of the instance. That is about its steps, so the cell adds what is wrong besides them.
+func (i InstanceJSON) conformanceCell() cli.Cell {
+	but := ""
+	switch {
+	case i.Conformance == client.ConformanceForbidden:
+	case len(i.BrokenRules) > 0:
+		but = "broke a rule"
+	case i.Overdue:
+		but = "overdue"
+	case len(i.OverdueRules) > 0:
+		but = "was late"
+	case i.Lost > 0:
+		but = "lost a step"
+	}
+	cell := view.ConformanceCell(i.Conformance)
+	if but != "" {
+		cell = cli.Cell{Text: cell.Text + ", but " + but, Style: cli.Bad}
+	}
+	return cell
+}
+
 // eachRuleOutcome calls show with the rules of the instance that are broken, overdue and unchecked, if there are any.
 func (i InstanceJSON) eachRuleOutcome(show func(outcome string, rules cli.Cell)) {
 	some := func(outcome string, rules []string, style cli.Style) {
@@ -265,6 +290,8 @@ func InstanceToJSON(i *spexv1.Instance) InstanceJSON {
 		WaitsFor:     append([]string{}, i.GetWaitsFor()...),
 		Shard:        i.GetShard(),
 		Conformance:  i.GetConformance(),
+		Deviating:    protocol.Deviating(i) || i.GetLost() > 0,
+		Overdue:      protocol.Overdue(i),
 		Lost:         i.GetLost(),
 		Adopted:      i.GetAdopted(),
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/cmd/spex/internal/typos"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -64,13 +64,15 @@ those in terminal states.`,
 	cmd.Flags().StringVar(&filter.Prefix, "prefix", "", "only instances whose ids begin with this")
 	cmd.Flags().StringVar(&filter.State, "state", "", "only instances in this state")
 	cmd.Flags().StringVar(&filter.Where, "where", "", "only instances for which this CEL `expression` is true")
-	cmd.Flags().Var((*cli.Duration)(&filter.Stuck), "stuck", "only instances without a step for longer than this, in a state that the model can leave")
+	cmd.Flags().Var((*cli.Duration)(&filter.Stuck), "stuck", "only instances without a step for longer than this, in a state that is not terminal")
 	cmd.Flags().StringVar(&sort, "sort", sort, "`order`: id, or the latest first by their last step (updated) or their beginning (created)")
 	cmd.Flags().IntVar(&limit, "limit", 100, "at most this many; 0 means all, or with --sort the latest 1000")
 	return cmd
 }
 
 func listInstances(ctx context.Context, a *cli.App, c *client.Client, filter client.ListFilter) error {
+	selection := typos.Selection{Spec: filter.Spec, State: filter.State, Where: filter.Where}
+	selection.WarnOfConstants(ctx, a, c)
 	out := newInstanceList(a, filter.Order)
 	filter.Progress = &out.progress
 	out.showProgress()
@@ -90,7 +92,7 @@ func listInstances(ctx context.Context, a *cli.App, c *client.Client, filter cli
 	}
 	out.hideProgress()
 	if out.n == 0 {
-		view.WarnUnknownSpec(ctx, a, c, filter.Spec)
+		selection.WarnOfNothing(ctx, a, c)
 	}
 	if err := out.end(partial != nil); err != nil {
 		return err
@@ -160,7 +162,7 @@ func (l *instanceList) add(i InstanceJSON) error {
 	if l.json != nil {
 		return l.json.Add(i)
 	}
-	l.table.Row(i.ID, i.Spec, i.State, i.Seq, cli.ShowSecond(l.at(i)), view.ConformanceCell(i.Conformance), instanceNote(i))
+	l.table.Row(i.ID, i.Spec, i.State, i.Seq, cli.ShowSecond(l.at(i)), i.conformanceCell(), instanceNote(i))
 	if l.n%instancePage > 0 {
 		return nil
 	}

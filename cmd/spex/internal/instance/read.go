@@ -25,7 +25,8 @@ func newInstanceGetCommand(a *cli.App) *cobra.Command {
 		Short: "Show an instance and its history",
 		Long: `Show an instance and its kept steps, oldest first, with their data and conformance,
 what rules found, and the timeouts between them. Held and lost steps follow. The
-conformance of the instance is the worst one of its steps.
+conformance of the instance is the worst one of its steps. If it is overdue, was late,
+broke a rule or lost a step, that follows: "ok, but overdue".
 
 With --history N the command shows only the last N steps, newest first, and how to
 read the steps before them.
@@ -130,7 +131,7 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 	l.Add("spec", fmt.Sprintf("%s version %d", i.Spec, i.SpecVersion))
 	l.Add("state", i.State)
 	l.Add("steps", i.Seq)
-	l.Add("conformance", view.ConformanceCell(i.Conformance))
+	l.Add("conformance", i.conformanceCell())
 	i.eachRuleOutcome(func(outcome string, rules cli.Cell) { l.Add(outcome, rules) })
 	for _, e := range i.Expected {
 		l.Add("expects", e.cell())

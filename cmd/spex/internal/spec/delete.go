@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // countWithin limits the time to count the instances before a specification is deleted.
@@ -22,9 +23,9 @@ func newSpecDeleteCommand(a *cli.App) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
-		Short: "Delete a specification with its model",
-		Long: `Delete a specification with its model and the reviews of the model. Existing instances
-stay, and their steps are judged as before; no new instance can begin.
+		Short: "Delete a specification",
+		Long: `Delete a specification with its reviews, and its learned model if it has one. Existing
+instances stay, and their steps are judged as before; no new instance can begin.
 
 The command lists on stderr what goes and what stays: at a terminal before it asks for
 confirmation, and with --yes, or in a script, after the deletion.`,
@@ -74,14 +75,28 @@ func describeDeletion(ctx context.Context, c *client.Client, name string) cli.Pa
 	}
 	for _, s := range list.GetSpecifications() {
 		if s.GetName() == name {
-			model := "its model"
-			if m := s.GetModel(); m != nil {
-				model = fmt.Sprintf("its %s model of %s", view.ModeName(m.GetMode()), cli.Plural(m.GetTransitions(), "transition"))
-			}
-			return cli.Sprintf("%s version %d goes with %s%s.\n%s", name, s.GetVersion(), model, reviewsOf(ctx, c, name), instancesThatStay(ctx, c, name))
+			return cli.Sprintf("%s version %d goes with %s%s.\n%s", name, s.GetVersion(), contentOf(ctx, c, SpecInfoToJSON(s)), reviewsOf(ctx, c, name), instancesThatStay(ctx, c, name))
 		}
 	}
 	return ""
+}
+
+// contentOf returns the transitions that go with a specification.
+func contentOf(ctx context.Context, c *client.Client, s specInfoJSON) string {
+	if !s.hasModel() || s.Model.Mode == "absent" {
+		return "its " + cli.Plural(s.Transitions, "transition")
+	}
+	n := int(s.Model.Transitions)
+	if s.Model.Mode != "sealed" { // the list lacks what the shards have learned and not handed over yet
+		ctx, cancel := context.WithTimeout(ctx, countWithin)
+		defer cancel()
+		m, err := c.ReadModel(ctx, &spexv1.GetModelRequest{Spec: s.Name, SpecVersion: s.Version})
+		if err != nil || len(m.GetFailures()) > 0 {
+			return fmt.Sprintf("its %s model", s.Model.Mode)
+		}
+		n = len(m.GetTransitions())
+	}
+	return fmt.Sprintf("its %s model of %s", s.Model.Mode, cli.Plural(n, "transition"))
 }
 
 // reviewsOf returns how many reviews of deviations the history of the model has. It is empty if there

@@ -136,6 +136,7 @@ type specInfoJSON struct {
 	Transitions uint32          `json:"transitions"` // the number of transitions
 	AppliedAt   view.JSONTime   `json:"applied_at"`  // the time of the newest version
 	Model       *view.ModelJSON `json:"model"`       // its model
+	FirstModel  string          `json:"first_model"` // `specification` or `learned`; `unspecified` from an old server
 }
 
 // specDeletedJSON is the answer of spec delete.
@@ -171,6 +172,7 @@ func SpecInfoToJSON(s *spexv1.SpecificationInfo) specInfoJSON {
 		States:      s.GetStates(),
 		Transitions: s.GetTransitions(),
 		AppliedAt:   view.TimeJSON(s.GetAppliedAt()),
+		FirstModel:  view.EnumName(s.GetFirstModel().String(), "FIRST_MODEL_"),
 	}
 	if s.GetModel() != nil {
 		m := view.ModelToJSON(s.GetModel())

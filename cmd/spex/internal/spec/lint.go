@@ -60,7 +60,7 @@ func lintSpec(a *cli.App, file string) (lintJSON, error) {
 		return out, nil
 	}
 	out.Name, out.Valid = s.Name, true
-	for _, f := range compile.Lint(s) {
+	for _, f := range append(compile.Lint(s), inputs.LintDocument(s, data)...) {
 		out.Findings = append(out.Findings, findingJSON{Severity: string(f.Severity), Code: f.Code, Message: f.Message, Hint: f.Hint})
 	}
 	return out, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/typos"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/migration"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -65,6 +66,7 @@ not count for that: remove them with 'spex instance delete'.`,
 		Args: cli.ExactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd.Context(), func(c *client.Client) error {
+				typos.Selection{Spec: args[0], Where: where}.WarnOfConstants(cmd.Context(), a, c)
 				progress := a.StartProgress(func() string { return "the shards move their instances" })
 				resp, err := c.MigrateMatching(cmd.Context(), args[0], where)
 				if progress.Stop(); resp.GetSpecVersion() == 0 {
@@ -106,7 +108,7 @@ func (m migrationJSON) draw(w io.Writer, p cli.Painter) {
 		cli.Printf(w, "  %d past the prune_timeout: pruned now\n", m.Expired)
 	}
 	if m.PruneBlocked > 0 {
-		cli.Printf(w, "  %d in a prunable state, but not pruned for now: a rule expects a step, the model is not sealed, or it is a mock\n", m.PruneBlocked)
+		cli.Printf(w, "  %d in a prunable state, but not pruned for now: a rule expects a step, Spex is still learning, or it is a mock\n", m.PruneBlocked)
 	}
 	if len(m.Stayed) == 0 {
 		return

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,7 +14,6 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/spec"
 )
 
@@ -60,7 +60,7 @@ Instances keep their version until 'spex spec migrate'.`,
 			if cmd.Flags().Changed("limit") && !dryRun {
 				return cli.Usagef("--limit is for --dry-run")
 			}
-			specs, err := inputs.ParseSpecs(a, args)
+			specs, warnings, err := inputs.ParseSpecsToApply(a, args)
 			if err != nil {
 				return err
 			}
@@ -68,7 +68,7 @@ Instances keep their version until 'spex spec migrate'.`,
 				if dryRun {
 					return trySpecs(cmd.Context(), a, c, args, specs, limit)
 				}
-				return applySpecs(cmd.Context(), a, c, args, specs)
+				return applySpecs(cmd.Context(), a, c, args, specs, warnings)
 			})
 		},
 	}
@@ -77,7 +77,7 @@ Instances keep their version until 'spex spec migrate'.`,
 	return cmd
 }
 
-func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification) error {
+func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification, warnings [][]string) error {
 	out := []specAppliedJSON{}
 	var failure error
 	for i, s := range specs {
@@ -99,7 +99,7 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			AddedCount: resp.GetAddedCount(), RemovedCount: resp.GetRemovedCount(), TakenOver: resp.GetTakenOver(),
 			AcceptancesKept: view.TransitionsToJSON(resp.GetAcceptancesKept()), AcceptancesKeptCount: resp.GetAcceptancesKeptCount(),
 			AcceptancesDropped: view.TransitionsToJSON(resp.GetAcceptancesDropped()), AcceptancesDroppedCount: resp.GetAcceptancesDroppedCount(),
-			Warnings: compile.Warnings(s), Changes: resp.GetChanges(),
+			Warnings: warnings[i], Changes: resp.GetChanges(),
 		})
 		out[i].noteRetention(ctx, a, c, s.Proto())
 	}
@@ -128,7 +128,11 @@ func drawApplied(w io.Writer, p cli.Painter, r specAppliedJSON) {
 	case r.Changed:
 		change = cli.Cell{Text: "applied", Style: cli.Good}
 	}
-	cli.Printf(w, "%s version %d %s, model %s: %s\n", r.Name, r.Version, p.Paint(change.Style, change.Text), r.ModelMode, nextStep(r))
+	model := ", model " + r.ModelMode
+	if needsNoModel(r.FirstModel, r.ModelMode) {
+		model = ""
+	}
+	cli.Printf(w, "%s version %d %s%s: %s\n", r.Name, r.Version, p.Paint(change.Style, change.Text), model, nextStep(r))
 	if r.PreviousVersion == 0 || r.PreviousVersion == r.Version {
 		return
 	}
@@ -153,6 +157,15 @@ func drawAcceptances(w io.Writer, what string, list []view.TransitionJSON, count
 	if more := int(count) - len(list); more > 0 {
 		cli.Printf(w, "  %s: %d more\n", what, more)
 	}
+}
+
+// needsNoModel reports whether a specification has `model: specification`, and nobody has made it learn. Messages then leave the model out.
+func needsNoModel(firstModel, mode string) bool {
+	return firstModel == "specification" && mode == "sealed"
+}
+
+func (s specInfoJSON) hasModel() bool {
+	return s.Model != nil && !needsNoModel(s.FirstModel, s.Model.Mode)
 }
 
 // nextStep states whether the next steps are checked, refused or only learned.
@@ -220,10 +233,18 @@ func drawSpecs(w io.Writer, p cli.Painter, specs []specInfoJSON) {
 		cli.Println(w, "No specifications.")
 		return
 	}
+	if !slices.ContainsFunc(specs, specInfoJSON.hasModel) {
+		t := cli.NewTable("NAME", "VERSION", "STATES", "TRANSITIONS", "APPLIED")
+		for _, s := range specs {
+			t.Row(s.Name, s.Version, s.States, s.Transitions, time.Time(s.AppliedAt))
+		}
+		t.Write(w, p)
+		return
+	}
 	t := cli.NewTable("NAME", "VERSION", "STATES", "TRANSITIONS", "MODEL", "APPLIED")
 	for _, s := range specs {
 		model := cli.Cell{}
-		if s.Model != nil {
+		if s.hasModel() {
 			model = view.ModeCell(s.Model.Mode)
 		}
 		t.Row(s.Name, s.Version, s.States, s.Transitions, model, time.Time(s.AppliedAt))

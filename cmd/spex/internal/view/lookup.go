@@ -2,10 +2,14 @@ package view
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // MaxModelEvents is the number of events that the cluster keeps of the history of a model.
@@ -45,8 +49,13 @@ func WarnUnknownSpecs(ctx context.Context, a *cli.App, c *client.Client, names [
 	defer cancel()
 	newest := NewestVersions(ctx, c)
 	for _, name := range names {
-		if newest != nil && newest[name] == 0 {
-			a.Warnf("there is no specification %q in the namespace %q: see 'spex spec list' and --namespace", name, a.Namespace())
+		if newest == nil || newest[name] != 0 {
+			continue
 		}
+		hint := "see 'spex spec list' and --namespace"
+		if near := wording.Suggest(name, slices.Sorted(maps.Keys(newest))); near != "" {
+			hint = fmt.Sprintf("did you mean %q?", near)
+		}
+		a.Warnf("there is no specification %q in the namespace %q: %s", name, a.Namespace(), hint)
 	}
 }

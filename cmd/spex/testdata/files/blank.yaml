@@ -1,3 +1,4 @@
 name: blank
 transitions:
   - {from: a, action: go, to: "b "}
+model: learned

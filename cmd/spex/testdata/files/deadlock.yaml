@@ -4,3 +4,4 @@ parts:
     transitions: [[unpaid, pay, paid], [paid, close, closed]]
   - name: parcel
     transitions: [[packed, lose, lost], [packed, close, closed]]
+model: learned

@@ -5,3 +5,4 @@ parts:
     transitions: [[unpaid, pay, paid], [paid, close, closed]]
   - name: parcel
     transitions: [[packed, ship, sent], [sent, close, closed]]
+model: learned

@@ -13,3 +13,4 @@ parts:
   - {name: item 11, transitions: [[ordered, send 11, sent]]}
   - {name: item 12, transitions: [[ordered, send 12, sent]]}
   - {name: item 13, transitions: [[ordered, send 13, sent]]}
+model: learned

@@ -4,3 +4,4 @@ transitions:
   - {from: paid, action: ship, to: shipped}
   - {from: created, action: cancel, to: cancelled}
   - {from: paid, action: refund, to: cancelled}
+model: learned

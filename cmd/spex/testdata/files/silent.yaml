@@ -1,0 +1,2 @@
+name: silent
+transitions: [[a, go, b]]
