@@ -12,16 +12,14 @@
 package spexv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
+	v1 "github.com/spexio/spex/proto/spex/types/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-
-	v1 "github.com/spexio/spex/proto/spex/types/v1"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -1376,14 +1374,17 @@ type StepResponse struct {
 	FromState   string                 `protobuf:"bytes,5,opt,name=from_state,json=fromState,proto3" json:"from_state,omitempty"`
 	Action      string                 `protobuf:"bytes,6,opt,name=action,proto3" json:"action,omitempty"`
 	State       string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
-	Verdict     v1.Verdict             `protobuf:"varint,8,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
-	// Set once Spex has judged a step that the model did not know.
+	// Whether the model has the step. It is VERDICT_OK also for a step that breaks a rule.
+	// Deprecated: read conformance.
+	Verdict v1.Verdict `protobuf:"varint,8,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
+	// Set once Spex has judged a step that the model did not know. It says nothing about rules: read conformance and explanation first.
 	Judgement *v1.Judgement `protobuf:"bytes,9,opt,name=judgement,proto3" json:"judgement,omitempty"`
 	// The error policy of the specification rejects the verdict. The step is stored nevertheless.
 	Rejected bool `protobuf:"varint,10,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	// The request was already applied; this is its first response again.
 	Duplicate bool `protobuf:"varint,11,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// The instance left the model at an earlier step or at this one.
+	// Deprecated: read conformance, of the step or of its instance.
 	OffModel     bool   `protobuf:"varint,12,opt,name=off_model,json=offModel,proto3" json:"off_model,omitempty"`
 	Spec         string `protobuf:"bytes,13,opt,name=spec,proto3" json:"spec,omitempty"`
 	SpecVersion  uint64 `protobuf:"varint,14,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
@@ -1395,7 +1396,8 @@ type StepResponse struct {
 	// verdicts of the single steps. Set from the step on at which Spex found this. The
 	// error policy treats that first step as DEVIATION_NOT_EQUIVALENT.
 	RunViolation *v1.RunViolation `protobuf:"bytes,60,opt,name=run_violation,json=runViolation,proto3" json:"run_violation,omitempty"`
-	// The model had not seen the step, and the specification allows it.
+	// The model had not seen the step, and the specification allows it. It is false for a step that is "ok".
+	// Deprecated: read conformance, which is "new" for such a step.
 	Allowed bool `protobuf:"varint,100,opt,name=allowed,proto3" json:"allowed,omitempty"`
 	// The meta data and the last steps of the instance, the oldest first. Set only for
 	// a step that deviates or proves a run violation.
@@ -2728,12 +2730,15 @@ type Step struct {
 	// The time of the log entry.
 	Time      *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
 	EventTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
-	Verdict   v1.Verdict             `protobuf:"varint,7,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
-	Judgement *v1.Judgement          `protobuf:"bytes,8,opt,name=judgement,proto3" json:"judgement,omitempty"`
+	// Whether the model has the step. It is VERDICT_OK also for a step that breaks a rule.
+	// Deprecated: read conformance.
+	Verdict   v1.Verdict    `protobuf:"varint,7,opt,name=verdict,proto3,enum=spex.types.v1.Verdict" json:"verdict,omitempty"`
+	Judgement *v1.Judgement `protobuf:"bytes,8,opt,name=judgement,proto3" json:"judgement,omitempty"`
 	// Set for a step with which the steps of the instance, taken alone, prove a
 	// violation of the specification.
 	RunViolation *v1.RunViolation `protobuf:"bytes,60,opt,name=run_violation,json=runViolation,proto3" json:"run_violation,omitempty"`
 	// See StepResponse.
+	// Deprecated: read conformance, which is "new" for such a step.
 	Allowed     bool       `protobuf:"varint,100,opt,name=allowed,proto3" json:"allowed,omitempty"`
 	Conformance string     `protobuf:"bytes,230,opt,name=conformance,proto3" json:"conformance,omitempty"`
 	Explanation string     `protobuf:"bytes,231,opt,name=explanation,proto3" json:"explanation,omitempty"`
@@ -4244,7 +4249,9 @@ type SpecificationInfo struct {
 	Model       *ModelInfo             `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
 	// The name of the caller who applied the newest version; empty if the cluster no longer
 	// has a record of it.
-	AppliedBy     string `protobuf:"bytes,210,opt,name=applied_by,json=appliedBy,proto3" json:"applied_by,omitempty"`
+	AppliedBy string `protobuf:"bytes,210,opt,name=applied_by,json=appliedBy,proto3" json:"applied_by,omitempty"`
+	// What the line `model` of the newest version says; unspecified from a server of an earlier release.
+	FirstModel    v1.FirstModel `protobuf:"varint,950,opt,name=first_model,json=firstModel,proto3,enum=spex.types.v1.FirstModel" json:"first_model,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4326,6 +4333,13 @@ func (x *SpecificationInfo) GetAppliedBy() string {
 		return x.AppliedBy
 	}
 	return ""
+}
+
+func (x *SpecificationInfo) GetFirstModel() v1.FirstModel {
+	if x != nil {
+		return x.FirstModel
+	}
+	return v1.FirstModel(0)
 }
 
 type ListSpecificationsResponse struct {
@@ -10792,7 +10806,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\xd3\x01 \x01(\tR\tpageToken\x12\x1b\n" +
 	"\bcontains\x18\xd4\x01 \x01(\tR\bcontains\x122\n" +
-	"\x05order\x18\xd5\x01 \x01(\x0e2\x1b.spex.v1.SpecificationOrderR\x05order\"\x80\x02\n" +
+	"\x05order\x18\xd5\x01 \x01(\x0e2\x1b.spex.v1.SpecificationOrderR\x05order\"\xbd\x02\n" +
 	"\x11SpecificationInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x16\n" +
@@ -10802,7 +10816,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"applied_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tappliedAt\x12(\n" +
 	"\x05model\x18\x06 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12\x1e\n" +
 	"\n" +
-	"applied_by\x18\xd2\x01 \x01(\tR\tappliedBy\"\xe0\x01\n" +
+	"applied_by\x18\xd2\x01 \x01(\tR\tappliedBy\x12;\n" +
+	"\vfirst_model\x18\xb6\a \x01(\x0e2\x19.spex.types.v1.FirstModelR\n" +
+	"firstModel\"\xe0\x01\n" +
 	"\x1aListSpecificationsResponse\x12B\n" +
 	"\x0especifications\x18\x01 \x03(\v2\x1a.spex.v1.SpecificationInfoR\x0especifications\x12'\n" +
 	"\x0fnext_page_token\x18\xd2\x01 \x01(\tR\rnextPageToken\x12\x15\n" +
@@ -11696,198 +11712,199 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	2,   // 86: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
 	128, // 87: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
 	50,  // 88: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	45,  // 89: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	139, // 90: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 91: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	34,  // 92: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	50,  // 93: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	141, // 94: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	54,  // 95: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	56,  // 96: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	34,  // 97: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	128, // 98: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	128, // 99: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	55,  // 100: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	55,  // 101: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	128, // 102: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	141, // 103: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	141, // 104: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 105: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	58,  // 106: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 107: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	50,  // 108: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	141, // 109: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	58,  // 110: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	50,  // 111: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	141, // 112: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	50,  // 113: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 114: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	141, // 115: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 116: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	128, // 117: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	128, // 118: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	66,  // 119: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	128, // 120: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	128, // 121: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	128, // 122: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	142, // 123: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	128, // 124: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	128, // 125: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	128, // 126: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	127, // 127: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	65,  // 128: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	141, // 129: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	131, // 130: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	128, // 131: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	128, // 132: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	143, // 133: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	72,  // 134: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	133, // 135: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 136: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 137: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	128, // 138: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	128, // 139: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	144, // 140: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	128, // 141: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	67,  // 142: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	130, // 143: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	128, // 144: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	141, // 145: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	128, // 146: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 147: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 148: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	74,  // 149: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	141, // 150: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 151: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	145, // 152: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	128, // 153: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	128, // 154: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	128, // 155: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	141, // 156: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 157: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	79,  // 158: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 159: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	141, // 160: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 161: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	84,  // 162: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	82,  // 163: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	83,  // 164: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	71,  // 165: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 166: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	89,  // 167: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	87,  // 168: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	71,  // 169: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	70,  // 170: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	68,  // 171: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	69,  // 172: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	66,  // 173: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	146, // 174: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	147, // 175: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	88,  // 176: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	128, // 177: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	135, // 178: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	128, // 179: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	142, // 180: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	148, // 181: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	149, // 182: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 183: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	150, // 184: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	92,  // 185: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	91,  // 186: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	93,  // 187: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	93,  // 188: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	95,  // 189: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	96,  // 190: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	142, // 191: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	99,  // 192: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	99,  // 193: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	142, // 194: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	99,  // 195: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 196: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	142, // 197: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	104, // 198: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	104, // 199: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	104, // 200: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	105, // 201: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	96,  // 202: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 203: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	142, // 204: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	118, // 205: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 206: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 207: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 208: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 209: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 210: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 211: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 212: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 213: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 214: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 215: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 216: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 217: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 218: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 219: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 220: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 221: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 222: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 223: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 224: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 225: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 226: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	73,  // 227: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	76,  // 228: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	78,  // 229: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	81,  // 230: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	90,  // 231: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	97,  // 232: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	100, // 233: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	102, // 234: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	106, // 235: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	108, // 236: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	110, // 237: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	112, // 238: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	114, // 239: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	116, // 240: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 241: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 242: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 243: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 244: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 245: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 246: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 247: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 248: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 249: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 250: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 251: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 252: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 253: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 254: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 255: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 256: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 257: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 258: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 259: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 260: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	86,  // 261: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	75,  // 262: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	77,  // 263: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	80,  // 264: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	85,  // 265: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	94,  // 266: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	98,  // 267: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	101, // 268: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	103, // 269: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	107, // 270: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	109, // 271: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	111, // 272: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	113, // 273: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	115, // 274: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	117, // 275: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	241, // [241:276] is the sub-list for method output_type
-	206, // [206:241] is the sub-list for method input_type
-	206, // [206:206] is the sub-list for extension type_name
-	206, // [206:206] is the sub-list for extension extendee
-	0,   // [0:206] is the sub-list for field type_name
+	140, // 89: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	45,  // 90: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	139, // 91: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 92: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	34,  // 93: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	50,  // 94: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	141, // 95: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	54,  // 96: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	56,  // 97: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	34,  // 98: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	128, // 99: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	128, // 100: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	55,  // 101: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	55,  // 102: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	128, // 103: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	141, // 104: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	141, // 105: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 106: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	58,  // 107: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 108: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	50,  // 109: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	141, // 110: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	58,  // 111: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	50,  // 112: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	141, // 113: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	50,  // 114: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 115: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	141, // 116: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 117: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	128, // 118: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	128, // 119: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	66,  // 120: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	128, // 121: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	128, // 122: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	128, // 123: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	142, // 124: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	128, // 125: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	128, // 126: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	128, // 127: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	127, // 128: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	65,  // 129: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	141, // 130: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	131, // 131: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	128, // 132: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	128, // 133: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	143, // 134: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	72,  // 135: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	133, // 136: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 137: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 138: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	128, // 139: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	128, // 140: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	144, // 141: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	128, // 142: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	67,  // 143: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	130, // 144: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	128, // 145: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	141, // 146: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	128, // 147: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 148: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 149: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	74,  // 150: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	141, // 151: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 152: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	145, // 153: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	128, // 154: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	128, // 155: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	128, // 156: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	141, // 157: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 158: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	79,  // 159: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 160: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	141, // 161: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 162: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	84,  // 163: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	82,  // 164: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	83,  // 165: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	71,  // 166: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 167: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	89,  // 168: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	87,  // 169: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	71,  // 170: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	70,  // 171: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	68,  // 172: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	69,  // 173: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	66,  // 174: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	146, // 175: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	147, // 176: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	88,  // 177: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	128, // 178: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	135, // 179: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	128, // 180: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	142, // 181: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	148, // 182: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	149, // 183: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 184: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	150, // 185: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	92,  // 186: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	91,  // 187: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	93,  // 188: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	93,  // 189: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	95,  // 190: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	96,  // 191: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	142, // 192: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	99,  // 193: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	99,  // 194: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	142, // 195: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	99,  // 196: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 197: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	142, // 198: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	104, // 199: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	104, // 200: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	104, // 201: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	105, // 202: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	96,  // 203: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 204: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	142, // 205: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	118, // 206: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 207: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 208: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 209: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 210: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 211: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 212: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 213: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 214: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 215: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 216: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 217: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 218: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 219: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 220: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 221: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 222: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 223: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 224: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 225: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 226: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 227: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	73,  // 228: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	76,  // 229: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	78,  // 230: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	81,  // 231: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	90,  // 232: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	97,  // 233: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	100, // 234: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	102, // 235: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	106, // 236: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	108, // 237: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	110, // 238: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	112, // 239: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	114, // 240: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	116, // 241: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 242: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 243: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 244: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 245: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 246: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 247: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 248: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 249: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 250: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 251: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 252: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 253: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 254: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 255: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 256: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 257: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 258: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 259: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 260: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 261: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	86,  // 262: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	75,  // 263: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	77,  // 264: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	80,  // 265: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	85,  // 266: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	94,  // 267: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	98,  // 268: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	101, // 269: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	103, // 270: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	107, // 271: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	109, // 272: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	111, // 273: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	113, // 274: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	115, // 275: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	117, // 276: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	242, // [242:277] is the sub-list for method output_type
+	207, // [207:242] is the sub-list for method input_type
+	207, // [207:207] is the sub-list for extension type_name
+	207, // [207:207] is the sub-list for extension extendee
+	0,   // [0:207] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
