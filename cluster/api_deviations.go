@@ -79,3 +79,8 @@ func (n *Node) ListNamespaces(ctx context.Context, _ *spexv1.ListNamespacesReque
 	}
 	return resp, nil
 }
+
+// Decisions reads what this node's catalog has decided about deviations.
+func (n *Node) Decisions() deviations.Decisions {
+	return deviations.Decisions{Catalog: n.catalog.machine}
+}

@@ -16,6 +16,8 @@ type Deviation struct {
 	Seq                       uint64
 	// Kind is the kind of the report, such as deviation or timeout.
 	Kind string
+	// ID is its id in the list of deviations; "" from a server without that list.
+	ID string
 	// What describes what the instance did. Why explains why that is a deviation, and may
 	// be empty.
 	What, Why string
@@ -97,6 +99,8 @@ type Deviations struct {
 	Outside Found
 	// Missing states why some deviations may be missing; "" if none is.
 	Missing string
+	// Checked says what was checked during the drill, in a line for each specification.
+	Checked []string
 }
 
 // InFaults counts the deviations in the windows of faults; 0 if d is nil.

@@ -135,6 +135,9 @@ func (r *Report) WriteText(w io.Writer) error {
 	}
 	if r.OK {
 		fmt.Fprintf(&b, "Every promise was kept: %d checks, %d instances linearized (the slowest in %s).\n", len(r.Checks), r.Linearized, rounded(r.Slowest))
+		if r.Deviations.InFaults() > 0 {
+			b.WriteString("That is about Spex. YOUR INSTANCES DEVIATED during the faults: see above.\n")
+		}
 	} else {
 		fmt.Fprintf(&b, "PROMISES ARE BROKEN: %s, seen by %s.\n", violations(len(r.Violations)), strings.Join(r.Broken(), ", "))
 	}

@@ -35,6 +35,9 @@ func (r *Report) writeDeviations(b *strings.Builder) {
 		fmt.Fprintf(b, "during the drill: %s\n", d.Outside.summary())
 	}
 	d.Outside.write(b)
+	for _, line := range d.Checked {
+		fmt.Fprintf(b, "%s\n", line)
+	}
 	if d.Missing != "" {
 		fmt.Fprintf(b, "SOME MAY BE MISSING: %s\n", d.Missing)
 	}

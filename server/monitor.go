@@ -6,17 +6,20 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/auth"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/node/workflows"
 	"github.com/spexio/spex/internal/wire/protocol"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server/metrics"
 )
 
@@ -40,7 +43,7 @@ func (s *Server) listenForMonitors() error {
 	s.monitor = &monitor{listener: l, registry: prometheus.NewRegistry()}
 	s.monitor.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		metrics.NewCollector(metrics.Node{
-			Version: s.cfg.Version, Status: s.localStatus, Models: s.models, Certificates: s.certificateEnds, Syncs: s.syncs,
+			Version: s.cfg.Version, Status: s.localStatus, Models: s.models, Lists: s.lists, Certificates: s.certificateEnds, Syncs: s.syncs,
 			LeadersApplied: s.leadersApplied,
 			LastBackup:     func() time.Time { return s.Node().LastBackup() },
 			Workflows:      func() workflows.Reading { return s.Node().Workflows() },
@@ -85,6 +88,28 @@ func (s *Server) leadersApplied() map[uint32]uint64 {
 func (s *Server) models() []fsm.ModelStatus {
 	n := s.Node()
 	return slices.DeleteFunc(n.Models(), func(m fsm.ModelStatus) bool { return m.Key.Name == protocol.DrillSpec || n.SpecDeleted(m.Key) })
+}
+
+// lists reads the replicas that are nearest, and waits only a moment: a shard that does not respond is a blind spot in its list.
+func (s *Server) lists() map[string]*spexv1.ListDeviationsResponse {
+	const patience = 3 * time.Second
+	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	defer cancel()
+	var mu sync.Mutex
+	var reading sync.WaitGroup
+	all, n := map[string]*spexv1.ListDeviationsResponse{}, s.Node()
+	for _, namespace := range n.Decisions().Catalog.Namespaces() {
+		reading.Go(func() {
+			resp, _ := n.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
+				Namespace: namespace, OnlyList: true, Limit: api.MaxDeviations, Consistency: spexv1.Consistency_CONSISTENCY_STALE,
+			}) // only a node without a catalog fails, and that does not lead it
+			mu.Lock()
+			defer mu.Unlock()
+			all[namespace] = resp
+		})
+	}
+	reading.Wait()
+	return all
 }
 
 func (s *Server) syncs() prometheus.Metric { return s.store.SyncNanoseconds() }

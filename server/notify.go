@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/cluster"
 	"github.com/spexio/spex/fsm"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/webhook"
 )
 
@@ -18,11 +19,22 @@ func (s *Server) newNotifier() *webhook.Sender {
 		}
 		return time.Now()
 	}
-	cfg.Deleted = func(key fsm.SpecKey) bool { return s.Node().SpecDeleted(key) }
+	cfg.Decisions = decisions{s}
 	return webhook.New(cfg, webhook.Identity{ClusterName: s.cfg.ClusterName, NodeName: s.cfg.Name}, s.log)
 }
 
 // notify tells the receiver about deviations and timeouts, whenever this node leads the catalog.
 func (s *Server) notify(sender *webhook.Sender, node *cluster.Node) {
 	s.task(func() { node.RunBetweenErasures(s.ctx, func(ctx context.Context) { sender.Run(ctx, node) }) })
+}
+
+// decisions asks the node, which does not exist yet when the sender is made.
+type decisions struct{ s *Server }
+
+func (d decisions) DeletedSince(key fsm.SpecKey, at time.Time) bool {
+	return d.s.Node().Decisions().DeletedSince(key, at)
+}
+
+func (d decisions) StateOf(r *spexv1.Report, now time.Time) (string, time.Time) {
+	return d.s.Node().Decisions().StateOf(r, now)
 }

@@ -236,7 +236,7 @@ func (c *config) run(m interface{ Run() int }) (code int, err error) {
 	if err := manager.Flush(ctx); err != nil {
 		return code, err
 	}
-	violated, err := c.reportRules(ctx, manager)
+	violated, err := c.reportDeviations(ctx, manager.(client.Triager))
 	if err != nil {
 		return code, err
 	}

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/protocol"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/webhook/digest"
 	"github.com/spexio/spex/webhook/format"
 )
@@ -42,6 +44,8 @@ type Config struct {
 	Now func() time.Time
 	// Deleted reports whether a version of a specification was deleted: nothing more is told about it. It may be nil.
 	Deleted func(fsm.SpecKey) bool
+	// Decisions, if set, takes the place of Deleted. Then known deviations are not told, and those that are back at once.
+	Decisions Decisions
 	// Transport sends the requests; nil means the network. For tests.
 	Transport http.RoundTripper
 }
@@ -130,10 +134,27 @@ func (c *Config) rules() digest.Rules {
 	return digest.Rules{Every: c.Every, Kinds: c.Kinds, Namespaces: c.Namespaces, Specs: c.Specs, Resolves: c.Format == format.Alertmanager}
 }
 
-// mutes reports whether nobody is told about a version of a specification.
-func (c *Config) mutes(namespace, spec string, version uint64) bool {
-	if spec == protocol.DrillSpec && !slices.Contains(c.Specs, spec) {
+// Decisions says what people have decided about deviations.
+type Decisions interface {
+	// DeletedSince reports whether a version of a specification was deleted after a time.
+	DeletedSince(key fsm.SpecKey, at time.Time) bool
+	// StateOf returns the state that a report gives its deviation, and when that was decided. It also takes a report that has only
+	// a namespace, a specification and the id of a deviation.
+	StateOf(r *spexv1.Report, now time.Time) (state string, decided time.Time)
+}
+
+// mutes reports whether nobody is told about what a version of a specification did at a time. id is that of the deviation, or "".
+func (c *Config) mutes(key fsm.SpecKey, id string, at time.Time) bool {
+	switch {
+	case key.Name == protocol.DrillSpec && !slices.Contains(c.Specs, key.Name):
 		return true
+	case c.Decisions == nil:
+		return key.Name != "" && c.Deleted != nil && c.Deleted(key)
+	case c.Decisions.DeletedSince(key, at):
+		return true
+	case id == "":
+		return false
 	}
-	return spec != "" && c.Deleted != nil && c.Deleted(fsm.SpecKey{Namespace: namespace, Name: spec, Version: version})
+	state, _ := c.Decisions.StateOf(&spexv1.Report{Namespace: key.Namespace, Spec: key.Name, SpecVersion: key.Version, DeviationId: id}, c.now())
+	return state == triage.Known
 }

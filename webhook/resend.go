@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/webhook/format"
 )
@@ -37,6 +38,8 @@ type activeAlert struct {
 	format.Alert
 	// until is when the alert is no longer sent.
 	until time.Time
+	// last is when the newest report of its topic was stored.
+	last time.Time
 }
 
 // trackAlerts brings the alerts up to date with the topics.
@@ -50,14 +53,14 @@ func (w *session) trackAlerts(topics ...*statev1.Topic) {
 		}
 		tr, a := t.GetTransition(), w.format.AlertAbout(t)
 		until := a.Message.Time.Add(2 * w.cfg.Every) // also if withdrawals have ended it: an instance may have missed that
-		w.alerts.active[alertKey{t.GetKind(), t.GetNamespace(), t.GetSpec(), tr.GetFrom(), tr.GetAction(), tr.GetTo(), t.GetRule()}] = &activeAlert{a, until}
+		w.alerts.active[alertKey{t.GetKind(), t.GetNamespace(), t.GetSpec(), tr.GetFrom(), tr.GetAction(), tr.GetTo(), t.GetRule()}] = &activeAlert{a, until, time.Unix(0, t.GetSeen().GetLastTime())}
 	}
 }
 
-// resolveMuted ends the alerts of specifications that were deleted.
+// resolveMuted ends the alerts of specifications that were deleted, and of known deviations.
 func (w *session) resolveMuted(now time.Time) {
 	for _, a := range w.alerts.active {
-		if m := a.Message; a.Ends.After(now) && w.cfg.mutes(m.Namespace, m.Spec, m.Version) {
+		if m := a.Message; a.Ends.After(now) && w.cfg.mutes(fsm.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Deviation, a.last) {
 			a.Ends, a.until, w.alerts.due = now, now.Add(resolveFor), now
 		}
 	}

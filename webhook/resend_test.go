@@ -132,7 +132,7 @@ func TestAddresses(t *testing.T) {
 }
 
 func TestDrillsAreToldOnRequest(t *testing.T) {
-	if c := (Config{Specs: []string{"spex-drill"}}); c.mutes("default", "spex-drill", 1) {
+	if c := (Config{Specs: []string{"spex-drill"}}); c.mutes(fsm.SpecKey{Namespace: "default", Name: "spex-drill", Version: 1}, "", time.Now()) {
 		t.Error("a drill is not told, although Specs names it")
 	}
 }

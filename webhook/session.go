@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -130,9 +131,7 @@ func (w *session) take(r *spexv1.WatchResponse) {
 		w.keepWithin(now, 0) // whatever happens from here on is told, whoever leads
 	}
 	for _, report := range r.GetReports() {
-		if !w.cfg.mutes(report.GetNamespace(), report.GetSpec(), report.GetSpecVersion()) {
-			w.digest.Take(report, now)
-		}
+		w.count(report, now)
 		if report.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
 			w.alerts.resendSoon(now)
 		}
@@ -144,12 +143,30 @@ func (w *session) take(r *spexv1.WatchResponse) {
 	w.digest.Advance(r.GetCursor())
 }
 
-// forgetMuted drops the topics of deleted specifications with their messages, and ends their alerts.
+// count gives a report to the digest, unless nobody is told about it.
+func (w *session) count(r *spexv1.Report, now time.Time) {
+	var state string
+	var decided time.Time
+	if w.cfg.Decisions != nil && r.GetDeviationId() != "" {
+		state, decided = w.cfg.Decisions.StateOf(r, now)
+	}
+	switch key := (fsm.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}); {
+	case state == triage.Known, w.cfg.mutes(key, "", r.GetTime().AsTime()):
+	case state == triage.Back && r.GetKind() != typesv1.ReportKind_REPORT_KIND_WITHDRAWN:
+		w.digest.TakeBack(r, decided, now)
+	default:
+		w.digest.Take(r, now)
+	}
+}
+
+// forgetMuted drops the topics of deleted specifications and of known deviations with their messages, and ends their alerts.
 func (w *session) forgetMuted() {
 	w.catalog = w.cluster.CatalogChanged()
 	now := w.cfg.now()
 	if w.digest.Forget(func(t *statev1.Topic) bool {
-		return w.cfg.mutes(t.GetNamespace(), t.GetSpec(), t.GetSeen().GetSpecVersion())
+		seen := t.GetSeen()
+		key := fsm.SpecKey{Namespace: t.GetNamespace(), Name: t.GetSpec(), Version: seen.GetSpecVersion()}
+		return w.cfg.mutes(key, seen.GetDeviationId(), time.Unix(0, seen.GetLastTime()))
 	}) {
 		w.keepWithin(now, keepEvery)
 	}

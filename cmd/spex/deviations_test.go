@@ -4,16 +4,19 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cmd/spex/cli"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/server"
 )
 
-// listing returns a fault that answers with these deviations, up to the limit of the request.
+// listing returns a fault that answers as a server of an earlier release does: with these deviations, up to the limit of the request.
 func listing(deviations []*spexv1.DeviationInfo, overflow *spexv1.DeviationOverflow) fault {
 	return func(req any, serve func() (any, error)) (any, error) {
 		r, ok := req.(*spexv1.ListDeviationsRequest)
@@ -29,15 +32,23 @@ func listing(deviations []*spexv1.DeviationInfo, overflow *spexv1.DeviationOverf
 	}
 }
 
+func serverWithOrders(t *testing.T) *server.Server {
+	s := startServer(t)
+	sh := newShell(s)
+	sh.stdin = "name: order\nmodel: specification\ntransitions: [[new, pay, paid]]\n"
+	sh.mustRun(t, cli.ExitOK, "spec", "apply", "-")
+	return s
+}
+
 // TestFailOnDeviationBeyondTheAnswer: the command fails when the server left deviations out of its
 // answer, even if a review has rejected all those that it returned.
 func TestFailOnDeviationBeyondTheAnswer(t *testing.T) {
-	s := startServer(t)
+	s := serverWithOrders(t)
 	var deviations []*spexv1.DeviationInfo
 	rejected := &spexv1.DeviationInfo{Spec: "order", SpecVersion: 1, Count: 1, Rejection: &spexv1.Rejection{Owner: "shop", Reason: "a bug"}}
 	for i := range api.MaxDeviations {
 		d := proto.CloneOf(rejected)
-		d.LastInstance = fmt.Sprint(i)
+		d.Transition = &typesv1.Transition{Action: fmt.Sprint(i)}
 		deviations = append(deviations, d)
 	}
 	sh := newShell(withFault(t, s, listing(deviations, nil)))
@@ -45,16 +56,15 @@ func TestFailOnDeviationBeyondTheAnswer(t *testing.T) {
 		t.Errorf("%d rejected deviations: exit %d: %s", api.MaxDeviations, code, sh.stderr.String())
 	}
 	sh = newShell(withFault(t, s, listing(append(deviations, rejected), nil)))
-	if code := sh.run(t, "deviations", "--limit", "1", "--fail-on-deviation"); code != cli.ExitNo || !strings.Contains(sh.stderr.String(), "--spec") {
+	if code := sh.run(t, "deviations", "--limit", "1", "--fail-on-deviation"); code != cli.ExitNo || !strings.Contains(sh.stderr.String(), "one specification at a time") {
 		t.Errorf("one more than the server returns: exit %d: %s", code, sh.stderr.String())
 	}
 }
 
 func TestWhatFailsABuild(t *testing.T) {
-	// The clock of the shell begins in 1970.
-	hoursAgo := func(n int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: -3600 * n} }
+	hoursAgo := func(n time.Duration) *timestamppb.Timestamp { return timestamppb.New(serverEpoch.Add(-n * time.Hour)) }
 	review := &spexv1.Rejection{Time: hoursAgo(5)}
-	s := startServer(t)
+	s := serverWithOrders(t)
 	for name, tc := range map[string]struct {
 		deviation *spexv1.DeviationInfo
 		overflow  *spexv1.DeviationOverflow
@@ -66,17 +76,18 @@ func TestWhatFailsABuild(t *testing.T) {
 		"unclear":              {deviation: &spexv1.DeviationInfo{Conformance: "unclear", Allowed: true}, code: 1, says: "unclear: "},
 		"beyond the limit":     {deviation: &spexv1.DeviationInfo{Conformance: "forbidden"}, flags: "--limit 1", code: 1, says: "forbidden: "},
 		"rejected":             {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(6)}},
-		"back after a review":  {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(4)}, code: 1, says: "again since that review"},
+		"back after a review":  {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(4)}, code: 1, says: "again since it was marked fixed"},
 		"back, and unreviewed": {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(4)}, flags: "--unreviewed", code: 1},
-		"back long ago":        {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(4)}, flags: "--since 2h"},
-		"an old event arrives": {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", LastTime: hoursAgo(9), LastStoredTime: hoursAgo(1)}, flags: "--since 2h", code: 1},
+		"back long ago":        {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", Rejection: review, LastStoredTime: hoursAgo(4)}, flags: "--since 2026-02-03T02:00:00Z"},
+		"an old event arrives": {deviation: &spexv1.DeviationInfo{Conformance: "forbidden", LastTime: hoursAgo(9), LastStoredTime: hoursAgo(1)}, flags: "--since 2026-02-03T02:00:00Z", code: 1},
 		"new overflow":         {overflow: &spexv1.DeviationOverflow{Steps: 3}, says: "3 steps, 0 forbidden"},
 		"forbidden overflow":   {overflow: &spexv1.DeviationOverflow{Steps: 3, ForbiddenSteps: 2}, code: 1, says: "2 forbidden"},
 		"unclear overflow":     {overflow: &spexv1.DeviationOverflow{Steps: 3, UnclearSteps: 1}, code: 1, says: "1 unclear"},
-		"old overflow":         {overflow: &spexv1.DeviationOverflow{Steps: 3, ForbiddenSteps: 2, LastStoredTime: hoursAgo(4)}, flags: "--since 2h"},
+		"old overflow":         {overflow: &spexv1.DeviationOverflow{Steps: 3, ForbiddenSteps: 2, LastStoredTime: hoursAgo(4)}, flags: "--since 2026-02-03T02:00:00Z"},
 	} {
-		deviations := []*spexv1.DeviationInfo{{Conformance: "new", Count: 9}}
+		deviations := []*spexv1.DeviationInfo{{Spec: "order", Conformance: "new", Count: 9, Transition: &typesv1.Transition{Action: "first"}}}
 		if tc.deviation != nil {
+			tc.deviation.Spec, tc.deviation.Count, tc.deviation.Transition = "order", 1, &typesv1.Transition{Action: "second"}
 			deviations = append(deviations, tc.deviation)
 		}
 		sh := newShell(withFault(t, s, listing(deviations, tc.overflow)))

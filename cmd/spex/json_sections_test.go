@@ -36,9 +36,12 @@ var jsonCommands = []jsonSection{
 	{"model accept --dry-run", "look.PreviewJSON", ""},
 	{"model reject", "model.rejectedJSON", ""},
 	{"model history", "model.modelHistoryJSON", ""},
-	{"deviations", "[]model.deviationJSON", "The most frequent comes first. If there are too many distinct ones to list, standard error has the number of the other steps.\n" +
-		"Rules follow the steps. A violated one has the `conformance` `forbidden`, the `reason` `RULE_BROKEN` or `RULE_OVERDUE`, and its violations as `count`.\n" +
+	{"deviations", "[]model.deviationJSON", "Those that are back come first, then steps, rules, timeouts and lost steps, each by count.\n" +
+		"A violated rule has the `conformance` `forbidden`, the `reason` `RULE_BROKEN` or `RULE_OVERDUE`, and its violations as `count`.\n" +
 		"One that was only unchecked has an empty `conformance` and the `reason` `RULE_UNCHECKED`. The fields about the last instance describe the last finding."},
+	{"deviations --summary", "model.summaryJSON", ""},
+	{"deviations mark", "model.markedJSON", ""},
+	{"namespaces", "[]spec.namespaceJSON", ""},
 	{"watch", "watch.WatchJSON", "There is one for each report or gap, **on its own line**, written immediately."},
 	{"ingest", "ingest.ingestJSON", ""},
 	{"ingest --dry-run", "ingest.mappedStepJSON", "There is one for each step, **on its own line**, written immediately."},
@@ -90,6 +93,9 @@ var jsonObjects = []jsonSection{
 	{"Held step", "instance.heldStepJSON", "A step that [waits for others](producers.md#name-what-a-step-follows-from)."},
 	{"Outcome", "view.OutcomeJSON", "Whether a step was fine."},
 	{"Finding", "view.RuleFindingJSON", "What a rule, or the timeout of a state, found at a step."},
+	{"Deviation", "model.deviationJSON", "One element of [the list](deviations.md)."},
+	{"Summary", "view.VerdictJSON", "It sums up the deviations, and what was not checked."},
+	{"Standing", "view.StandingJSON", "How a specification stands after a command."},
 	{"Consequences", "look.ConsequencesJSON", "The forbidden steps whose `origin` is one deviation. They are not listed themselves."},
 	{"Judgement", "view.JudgementJSON", "Its versions are those in force when the step was stored."},
 	{"Joint judgement", "view.JointJSON", "The judgement of a deviation together with the earlier ones of all shards."},

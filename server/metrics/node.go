@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/internal/node/workflows"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/shard/store"
 )
 
@@ -25,6 +26,8 @@ type Node struct {
 	Status func() *peerv1.StatusResponse
 	// Models returns the models whose deviations count.
 	Models func() []fsm.ModelStatus
+	// Lists returns the list of deviations of each namespace. It is called only on the leader of the catalog, and may be nil.
+	Lists func() map[string]*spexv1.ListDeviationsResponse
 	// Workflows returns the counts of all specifications. It may be nil.
 	Workflows func() workflows.Reading
 	// Certificates returns when the certificates of each listener end, by the callers of the listener.
@@ -95,6 +98,7 @@ var (
 func (c collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{buildInfo, ready, hasLeader, leading, term, voters, lag, halted, instances, awaiting,
 		diskFree, diskTotal, diskLevel, memFree, memTotal, memLevel, syncs, clock, certificates, lastBackup, notifyWaiting, notifyDelay, notifyDelivered, notifyFailed, notifyDropped, deviations,
+		deviationsByState, deviationsFailing, blindSpots,
 		steps, timeouts, withdrawn, results, heldSteps, lostSteps, lastStep, unlisted, applied, shards, restorePending, tokenExpiry, tokenLifetime} {
 		out <- d
 	}
@@ -138,6 +142,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		gauge(voters, float64(len(g.GetVoters())), group)
 		if g.GetGroup() == store.CatalogGroup {
 			c.deviations(gauge)
+			if c.node.Lists != nil {
+				lists(c.node.Lists(), gauge)
+			}
 			continue
 		}
 		gauge(instances, float64(g.GetInstances()), group)

@@ -151,7 +151,14 @@ func (d *Digest) State() *statev1.NotifyState { return d.state }
 func (d *Digest) Advance(cursor string) { d.state.Cursor = cursor }
 
 // Take counts a report. It reports whether the rules want it.
-func (d *Digest) Take(r *spexv1.Report, now time.Time) bool {
+func (d *Digest) Take(r *spexv1.Report, now time.Time) bool { return d.take(r, 0, now) }
+
+// TakeBack is Take for a report about a deviation that was fixed at a time. The first one after that is told at once.
+func (d *Digest) TakeBack(r *spexv1.Report, fixed, now time.Time) bool {
+	return d.take(r, fixed.UnixNano(), now)
+}
+
+func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 	kind := kindOf(r)
 	at := r.GetTime().AsTime()
 	if kind == "" || !d.rules.want(kind, r) || now.Sub(at) > KeepFor {
@@ -169,6 +176,14 @@ func (d *Digest) Take(r *spexv1.Report, now time.Time) bool {
 	d.noteDeadline(t, r, now)
 	seen := t.GetSeen()
 	judge(t, r)
+	if t.GetTransition() != nil || t.GetRule() != "" {
+		seen.DeviationId = r.GetDeviationId()
+	}
+	if fixed > seen.GetFixedTime() {
+		seen.FixedTime, t.ToldAt = fixed, 0
+	} else if fixed == 0 && seen.GetDeviationId() != "" { // somebody has opened it
+		seen.FixedTime = 0
+	}
 	// Only steps that deviate have several reports. Lost steps have no seq of their own.
 	if kind == Deviation && d.recent.has(step{t, r.GetNamespace(), r.GetInstance(), r.GetIncarnation(), r.GetSeq()}) {
 		return true

@@ -39,6 +39,9 @@ type Message struct {
 	Namespace string    `json:"namespace,omitempty"`
 	Spec      string    `json:"spec,omitempty"`
 	Version   uint64    `json:"spec_version,omitempty"`
+	// Deviation is its id in the list of deviations, and Back is set if it has happened again after it was fixed.
+	Deviation string `json:"deviation,omitempty"`
+	Back      bool   `json:"back,omitempty"`
 	// Transition is the step that deviates, and State the one in which instances stay for too long. Both are absent
 	// if the message is about several steps or states.
 	Transition *Transition `json:"transition,omitempty"`
@@ -111,7 +114,7 @@ func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 		Count: seen.GetCount(), NewCount: seen.GetCount() - m.GetToldBefore(), Instances: min(seen.GetInstances(), digest.MaxInstances),
 		MoreInstances: seen.GetInstances() > digest.MaxInstances, Instance: seen.GetLastInstance(), Since: &since, Last: &last,
 		Conformance: seen.GetConformance(), Consequences: seen.GetConsequences(), stored: time.Unix(0, t.GetFirstTime()).UTC(),
-		Rule: t.GetRule(), Explanation: seen.GetFinding(), Withdrawn: seen.GetWithdrawn(),
+		Rule: t.GetRule(), Explanation: seen.GetFinding(), Withdrawn: seen.GetWithdrawn(), Deviation: seen.GetDeviationId(), Back: seen.GetFixedTime() != 0,
 	}
 	if tr := t.GetTransition(); tr != nil && (t.GetKind() == digest.Timeout || t.GetKind() == digest.Withdrawn) {
 		out.State = tr.GetTo()
@@ -125,6 +128,13 @@ func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 
 // title says in one line what happens. show writes what comes from programs.
 func title(m *Message, show func(string) string) string {
+	if m.Back {
+		return "Back after it was fixed: " + subject(m, show)
+	}
+	return subject(m, show)
+}
+
+func subject(m *Message, show func(string) string) string {
 	spec := show(m.Spec)
 	if m.Namespace != "" && m.Namespace != "default" {
 		spec = show(m.Namespace) + "/" + spec
@@ -193,6 +203,9 @@ func text(m *Message, show func(string) string) string {
 	return b.String()
 }
 
+// listed reports whether the list of deviations has what a message is about.
+func (m *Message) listed() bool { return m.Deviation != "" && m.Kind != digest.Withdrawn }
+
 // link returns the page of the console about a message.
 func (s *Sender) link(m *Message) string {
 	if s.Console == "" {
@@ -209,6 +222,8 @@ func (s *Sender) link(m *Message) string {
 		set("ns", m.Namespace)
 	}
 	switch {
+	case m.listed():
+		path = []string{"deviations", m.Deviation}
 	case m.Kind == digest.Lost && m.Namespace != "":
 		path = []string{"instances", m.Instance}
 	case m.Spec == "":
@@ -241,6 +256,8 @@ func (s *Sender) link(m *Message) string {
 func command(m *Message) string {
 	line := "spex deviations"
 	switch {
+	case m.listed():
+		line += " " + m.Deviation
 	case m.Kind == digest.Timeout, m.Kind == digest.Lost, m.Kind == digest.Withdrawn:
 		line = "spex instance get " + word(m.Instance)
 	case m.Spec != "":

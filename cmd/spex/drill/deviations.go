@@ -23,6 +23,7 @@ const drillHeartbeat = time.Second
 var drillKinds = []typesv1.ReportKind{
 	typesv1.ReportKind_REPORT_KIND_DEVIATION, typesv1.ReportKind_REPORT_KIND_TIMEOUT, typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION,
 	typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, typesv1.ReportKind_REPORT_KIND_LOST_STEP,
+	typesv1.ReportKind_REPORT_KIND_RULE_BROKEN, typesv1.ReportKind_REPORT_KIND_RULE_OVERDUE,
 }
 
 // describer turns a report into a deviation without its time. It returns false if the report is not
@@ -37,6 +38,10 @@ type drillWatch struct {
 	now     func() time.Time
 	windows *drill.Windows
 
+	// options reach the cluster, and before is how its specifications stood when the drill began.
+	options client.Options
+	before  *standing
+
 	// Until the method end returns, the fields below belong to the goroutine of the watch.
 
 	describe describer
@@ -48,6 +53,8 @@ type drillWatch struct {
 	late    time.Duration
 	known   bool
 	missing string
+	// kinds has one of the deviations with each id.
+	kinds map[drill.Deviation]bool
 
 	stop context.CancelFunc
 	work sync.WaitGroup
@@ -64,6 +71,11 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 	}
 	options := client.Options{Addresses: addrs, Namespace: a.Namespace(), Timeout: f.patience, AttemptTimeout: cli.MinAttempt}
 	a.Identify(&options)
+	var err error
+	if d.before, err = readStanding(ctx, options); err != nil {
+		d.before, d.missing = nil, err.Error()
+	}
+	d.options = options
 	c, err := client.Dial(ctx, options)
 	if err != nil {
 		return nil, err
@@ -109,7 +121,7 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 }
 
 func newDrillWatch(now func() time.Time, describe describer, after time.Duration) *drillWatch {
-	return &drillWatch{now: now, windows: drill.NewWindows(after), describe: describe, last: map[uint32]uint64{}}
+	return &drillWatch{now: now, windows: drill.NewWindows(after), describe: describe, last: map[uint32]uint64{}, kinds: map[drill.Deviation]bool{}}
 }
 
 // collect reads reports until the watch ends.
@@ -148,6 +160,7 @@ func (d *drillWatch) addReport(r client.Report) {
 	if deviation, ok := d.describe(r); ok {
 		deviation.At = at
 		d.windows.Add(deviation)
+		d.kinds[drill.Deviation{Namespace: deviation.Namespace, Spec: deviation.Spec, ID: deviation.ID, Kind: deviation.Kind}] = true
 	}
 }
 
@@ -167,4 +180,51 @@ func (d *drillWatch) result(r *drill.Report) *drill.Deviations {
 	out := d.windows.Sorted(faults)
 	out.Missing = d.missing
 	return out
+}
+
+// gate adds to the result what was checked. It returns the error of --fail-on-deviation, or nil.
+func (d *drillWatch) gate(ctx context.Context, found *drill.Deviations) error {
+	failing, idle := found.InFaults(), false
+	if d.before != nil {
+		after, err := readStanding(ctx, d.options)
+		if err != nil {
+			found.Missing = cmp.Or(found.Missing, err.Error())
+		} else if after != nil {
+			var steps uint64
+			found.Checked, steps = after.since(d.before)
+			failing, idle = d.failing(found, after), steps == 0
+		}
+	}
+	if idle {
+		found.Checked = []string{"NOTHING WAS CHECKED: none of your instances took a step during the drill"}
+	}
+	switch {
+	case failing > 0:
+		return cli.AnswerNo("your instances had %s during the faults", cli.Plural(failing, "deviation"))
+	case found.Missing != "":
+		return fmt.Errorf("no deviation was seen during the faults, but some may have been missed: %s", found.Missing)
+	case idle:
+		return cli.AnswerNo("nothing was checked: none of your instances took a step during the drill")
+	}
+	return nil
+}
+
+// failing counts the deviations during faults that the list does not excuse. Those that were only counted are excused if all are.
+func (d *drillWatch) failing(found *drill.Deviations, list *standing) (n int) {
+	all := true
+	for kind := range d.kinds {
+		all = all && list.excuses(kind)
+	}
+	for _, f := range found.ByFault {
+		n += f.Count
+		for _, one := range f.First {
+			if list.excuses(one) {
+				n--
+			}
+		}
+	}
+	if all {
+		return 0
+	}
+	return n
 }

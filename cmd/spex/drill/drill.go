@@ -120,7 +120,7 @@ undone.`,
 	fl.BoolVar(&f.keep, "keep", false, "do not delete the instances and the specification afterwards")
 	fl.BoolVar(&f.compare, "compare", true, "compare the states of all replicas at the end, which costs a walk over all of them")
 	cli.DurationVar(fl, &f.patience, "patience", time.Minute, "`time` that the cluster may take to be whole again, after a fault and at the end")
-	fl.BoolVar(&f.failOnDeviation, "fail-on-deviation", false, "exit with status 1 also when one of your instances deviated during a fault")
+	fl.BoolVar(&f.failOnDeviation, "fail-on-deviation", false, "exit with status 1 also when one of your instances deviated during a fault, unless that is known or on_error accepts it, or if none took a step")
 	f.breaks = func() (flag string) {
 		for _, name := range []string{"faults", "count", "hold", "settle"} {
 			if fl.Changed(name) {
@@ -232,8 +232,10 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	verdict := drill.Check(h, final)
 	evidence = !verdict.OK()
 	report := drill.NewReport(h, verdict, faults)
+	var gate error
 	if watch != nil {
 		report.Deviations = watch.result(report)
+		gate = watch.gate(last, report.Deviations)
 	}
 	if cut != nil {
 		report.Incomplete = cut.Error()
@@ -243,7 +245,7 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	err = errors.Join(
 		a.Emit(drillReport(report), func(w io.Writer, _ cli.Painter) { _ = report.WriteText(w) }),
 		f.writeFiles(h, final, verdict, report), cut)
-	no := f.answer(report)
+	no := f.answer(report, gate)
 	if no != nil && err != nil {
 		a.Warnf("%v", err)
 	}
@@ -263,19 +265,15 @@ func cleanUp(ctx context.Context, a *cli.App, w *drill.Workload, patience time.D
 	}
 }
 
-// answer returns an error if the drill found violations. With --fail-on-deviation it also returns one
-// if the drill found deviations during the faults, or may have missed some. Otherwise it returns nil.
-func (f *drillFlags) answer(r *drill.Report) error {
-	deviations := r.Deviations.InFaults()
+// answer returns an error if the drill found violations. With --fail-on-deviation it also returns gate.
+func (f *drillFlags) answer(r *drill.Report, gate error) error {
 	switch {
 	case !r.OK && f.dev != 0:
 		return cli.AnswerNo("the drill found %s; see the data and logs of the cluster", cli.Plural(len(r.Violations), "violation"))
 	case !r.OK:
 		return cli.AnswerNo("the drill found %s; the instances are left for you to look at", cli.Plural(len(r.Violations), "violation"))
-	case f.failOnDeviation && deviations > 0:
-		return cli.AnswerNo("your instances had %s during the faults", cli.Plural(deviations, "deviation"))
-	case f.failOnDeviation && r.Deviations != nil && r.Deviations.Missing != "":
-		return fmt.Errorf("no deviation was seen during the faults, but some may have been missed: %s", r.Deviations.Missing)
+	case f.failOnDeviation:
+		return gate
 	}
 	return nil
 }

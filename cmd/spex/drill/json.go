@@ -27,6 +27,7 @@ type ReportJSON struct {
 	Violations []drillViolationJSON `json:"violations"`         // the broken promises
 	Outside    *drillFoundJSON      `json:"deviations_outside"` // those outside the windows of all faults; null if not watched
 	Missing    *string              `json:"deviations_missing"` // why some deviations may be missing
+	Checked    []string             `json:"deviations_checked"` // what was checked during the drill, in a line for each of your specifications
 }
 
 type drillCountsJSON struct {
@@ -77,6 +78,7 @@ type drillDeviationJSON struct {
 	Seq       uint64  `json:"seq"`
 	What      string  `json:"what"` // what happened
 	Why       *string `json:"why"`  // why that is wrong
+	ID        string  `json:"id"`   // its id in `spex deviations`
 }
 
 type drillOutageJSON struct {
@@ -99,7 +101,7 @@ func inMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000
 
 func drillFound(f drill.Found) *drillFoundJSON {
 	return &drillFoundJSON{f.Count, cli.MapSlice(f.First, func(d drill.Deviation) drillDeviationJSON {
-		return drillDeviationJSON{inMillis(d.At), d.Kind, d.Namespace, d.Spec, d.Instance, d.Seq, d.What, cli.Optional(d.Why)}
+		return drillDeviationJSON{inMillis(d.At), d.Kind, d.Namespace, d.Spec, d.Instance, d.Seq, d.What, cli.Optional(d.Why), d.ID}
 	})}
 }
 
@@ -115,7 +117,8 @@ func drillReport(r *drill.Report) ReportJSON {
 	if g := r.Growth; g != nil {
 		out.Splits = &drillSplitsJSON{g.From, g.To, r.Moved}
 	}
-	if r.Deviations != nil {
+	if out.Checked = []string{}; r.Deviations != nil {
+		out.Checked = append(out.Checked, r.Deviations.Checked...)
 		out.Outside, out.Missing = drillFound(r.Deviations.Outside), cli.Optional(r.Deviations.Missing)
 	}
 	for i, o := range r.Outages {

@@ -14,7 +14,6 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -51,7 +50,7 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 		f.Parts, f.Checked, f.BlindSpots = append(f.Parts, a.GetList()...), append(f.Checked, a.GetChecked()...), append(f.BlindSpots, a.GetBlindSpots()...)
 	}
 	hidden := func(spec string, version uint64, last *timestamppb.Timestamp) bool {
-		return !limits.Allow(namespace, spec) || s.deletedSince(fsm.SpecKey{Namespace: namespace, Name: spec, Version: version}, api.UnixNanos(last))
+		return !limits.Allow(namespace, spec) || Decisions{s.Catalog}.DeletedSince(fsm.SpecKey{Namespace: namespace, Name: spec, Version: version}, last.AsTime())
 	}
 	hiddenPart := func(d *spexv1.DeviationInfo) bool {
 		return hidden(d.GetSpec(), d.GetSpecVersion(), d.GetLastStoredTime())
@@ -81,33 +80,14 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 	return resp
 }
 
-// deletedSince reports whether a version was deleted after a time. Its instances keep running, and what they do afterwards counts.
-func (s Service) deletedSince(key fsm.SpecKey, at int64) bool {
-	if key.Version != 0 && !s.Catalog.Deleted(key) {
-		return false
-	}
-	if deletion := s.Catalog.Decision(key.Namespace, key.Name, ""); deletion != nil {
-		return at <= deletion.GetTime()
-	}
-	// Below feature.Triage, the catalog only knows when the specification was applied again.
-	later := s.Catalog.Versions(key.Namespace, key.Name)
-	return key.Version != 0 && (len(later) == 0 || at < later[len(later)-1].AppliedAt.UnixNano())
-}
-
 // addSpecs adds what the catalog has of the specifications of a request, and of those that have deviated and are deleted.
 func (s Service) addSpecs(ctx context.Context, f *triage.Findings, req *spexv1.ListDeviationsRequest) {
 	namespace, limits := req.GetNamespace(), callctx.LimitsFrom(ctx)
 	f.Specs = map[string]triage.Spec{}
 	add := func(name string) {
-		if _, done := f.Specs[name]; done {
-			return
+		if _, done := f.Specs[name]; !done {
+			f.Specs[name] = Decisions{s.Catalog}.spec(namespace, name)
 		}
-		one := triage.Spec{Decision: func(id string) *statev1.Decision { return s.Catalog.Decision(namespace, name, id) }}
-		for _, v := range s.Catalog.Versions(namespace, name) {
-			learning := v.Model.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && !lookup.Judges(v.Definition)
-			one.Versions = append(one.Versions, &triage.Version{Number: v.Key.Version, Definition: v.Definition, Applied: v.AppliedAt, Learning: learning})
-		}
-		f.Specs[name] = one
 	}
 	for _, v := range s.Catalog.Specs(namespace) {
 		if name := v.Key.Name; limits.Allow(namespace, name) && cmp.Or(req.GetSpec(), name) == name {

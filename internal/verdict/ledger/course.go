@@ -12,7 +12,7 @@ const (
 )
 
 // Course counts how often something happened when: by the minute for its last two hours, by the hour for its last two days, by the
-// day for its last 96 days, and by 32 days before that. So it stays below 300 periods. A copy does not change with the original.
+// day for its last 96 days, and by 32 days before that. So it has a few hundred periods at most. A copy does not change with the original.
 type Course struct {
 	// past is in order, and is never changed.
 	past []period

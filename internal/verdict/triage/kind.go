@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -84,6 +85,22 @@ func Part(k ledger.Key) *spexv1.DeviationInfo {
 	case RuleBroken, RuleOverdue, Unlisted:
 		d.Conformance = conformance.Forbidden
 	}
+	return d
+}
+
+// PartOf returns the part for one report. It has no count, which would be compared with that of all parts.
+func PartOf(r *spexv1.Report) *spexv1.DeviationInfo {
+	k := ledger.Key{Spec: r.GetSpec(), Kind: cmp.Or(r.GetFinding().GetKind(), r.GetKind()), Rule: r.GetFinding().GetRule()}
+	switch {
+	case k.Kind == ledger.Timeout:
+		k.Transition.From = r.GetState()
+	case r.GetOrigin().GetDeviates() && k.Rule == "":
+		k.Transition = transitionOf(r.GetOrigin().GetTransition())
+	case k.Rule == "":
+		k.Transition = transitionOf(r.GetTransition())
+	}
+	d := Part(k)
+	d.Id, d.Conformance, d.RunViolation, d.LastStoredTime = r.GetDeviationId(), r.GetConformance(), r.GetRunViolation(), r.GetTime()
 	return d
 }
 

@@ -137,7 +137,7 @@ func (f Findings) deviations(checked []*spexv1.Checked, now time.Time) []*spexv1
 	}
 	list := make([]*spexv1.DeviationInfo, 0, len(sums))
 	for _, s := range sums {
-		f.Specs[s.Spec].judge(s.DeviationInfo, s.versions, now)
+		f.Specs[s.Spec].Judge(s.DeviationInfo, s.versions, now)
 		list = append(list, s.DeviationInfo)
 	}
 	return list

@@ -54,9 +54,9 @@ func Seen(d *spexv1.DeviationInfo) (count uint64, last int64) {
 	return d.GetCount() + d.GetConsequences().GetCount(), nanos(d.GetLastStoredTime())
 }
 
-// judge gives a deviation its state, by the newest of three kinds of decisions: a mark, a rejection, and a version that allows it.
+// Judge gives a deviation its state, by the newest of three kinds of decisions: a mark, a rejection, and a version that allows it.
 // versions are those in which it has happened.
-func (s Spec) judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
+func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 	count, last := Seen(d)
 	var again bool
 	decide := func(t *spexv1.Triage, since bool) {
@@ -81,11 +81,11 @@ func (s Spec) judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 		}
 		allowing = v
 	}
-	if allowing != nil {
+	if allowing != nil && !isKnown(d.Triage, now) { // older instances may go on doing it
 		decide(&spexv1.Triage{State: Fixed, ByVersion: allowing.Number, Time: timestamppb.New(allowing.Applied)}, last > allowing.Applied.UnixNano())
 	}
 	switch t := d.Triage; {
-	case t == nil, t.Until != nil && !now.Before(t.Until.AsTime()):
+	case t == nil, t.State == Known && !isKnown(t, now):
 		d.State = Open
 	case t.State == Fixed && again:
 		d.State = Back
@@ -93,6 +93,10 @@ func (s Spec) judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 		d.State = t.State
 	}
 	d.Fails = unsettled(d) && rejects(s.newest().Definition.GetErrorPolicy(), d)
+}
+
+func isKnown(t *spexv1.Triage, now time.Time) bool {
+	return t.GetState() == Known && (t.GetUntil() == nil || now.Before(t.GetUntil().AsTime()))
 }
 
 func (s Spec) decision(id string) *statev1.Decision {

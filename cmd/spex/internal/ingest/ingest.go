@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,16 +20,17 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/server/metrics"
 )
 
 type ingestOptions struct {
-	dryRun          bool
-	failOnDeviation bool
-	metricsListen   string
-	log             inputs.LogOptions
+	dryRun        bool
+	gates         view.Gates
+	metricsListen string
+	log           inputs.LogOptions
 }
 
 // NewCommand returns the command spex ingest.
@@ -52,15 +54,16 @@ Entities that are already under way are adopted. A record that is read twice cou
 so the command can be stopped, killed and started again at any time. It waits while Spex
 or the source is away, or a specification is missing.
 
-It runs until the input ends or it is interrupted, and then prints a summary. The exit
-status is 0 if every step that was read is stored. docs/ingest.md describes mappings.`,
+It runs until the input ends or it is interrupted, and then prints a summary with the
+deviations of its specifications, also earlier ones. Without a gate, the exit status is 0
+if every step that was read is stored. docs/ingest.md describes mappings.`,
 		Example: `  spex ingest jobs.yaml --dry-run
   spex ingest jobs.yaml --metrics-listen 127.0.0.1:7310`,
 		Args: cli.ExactArgs("MAPPING"),
 		RunE: func(c *cobra.Command, args []string) error { return runIngest(c.Context(), a, args[0], o) },
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no server, and confirm nothing to the source")
-	cmd.Flags().BoolVar(&o.failOnDeviation, "fail-on-deviation", false, "exit with status 1 if a step of this run is forbidden or unclear")
+	o.gates.Flags(cmd)
 	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
 	o.log.Flags(cmd)
 	cmd.AddCommand(newDropSlotCommand(a))
@@ -100,8 +103,8 @@ func (w overProgress) Write(line []byte) (int, error) {
 }
 
 func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) error {
-	if o.dryRun && o.failOnDeviation {
-		return cli.Usagef("--dry-run judges nothing: leave out --fail-on-deviation")
+	if o.dryRun && o.gates.Any() {
+		return cli.Usagef("--dry-run judges nothing: leave out --fail-on-deviation and --fail-on-unchecked")
 	}
 	m, err := ReadMapping(a, path)
 	if err != nil {
@@ -125,15 +128,28 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		if err != nil && counts.Records == 0 {
 			return err
 		}
-		summary := ingestToJSON(m.Name, counts)
-		if err := errors.Join(err, a.Emit(summary, summary.draw)); err != nil {
+		summary, standing := ingestToJSON(m.Name, counts), view.ReadStanding(ctx, a, c, m.Specs()...)
+		summary.Specs = standing.JSON()
+		if err := errors.Join(err, a.Emit(summary, func(w io.Writer, p cli.Painter) {
+			summary.draw(w, p)
+			standing.Draw(w, p)
+		})); err != nil {
 			return err
 		}
-		if o.failOnDeviation && counts.Deviations() > 0 {
-			return cli.AnswerNo("%s", cli.Plural(counts.Deviations(), "deviation"))
-		}
-		return nil
+		return cmp.Or(summary.check(o.gates), standing.Check(o.gates))
 	})
+}
+
+// check fails a gate for what never reached the cluster, and so is in no list.
+func (s ingestJSON) check(g view.Gates) error {
+	dropped := s.Refused + s.Effects["unknown"]
+	switch {
+	case g.Any() && s.Steps == dropped+s.Waiting+s.Effects["forgotten"]:
+		return cli.AnswerNo("nothing was checked: no record became a step")
+	case g.Unchecked && s.Bad+dropped+int64(s.Gaps) > 0:
+		return cli.AnswerNo("not everything was checked: %s, %s refused or of unknown instances, %s in the source", cli.Plural(s.Bad, "bad record"), cli.Plural(dropped, "step"), cli.Plural(s.Gaps, "gap"))
+	}
+	return nil
 }
 
 // RunPipeline runs a mapping, with a listener for monitors unless listen is empty.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/source"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -18,17 +19,18 @@ import (
 
 // ingestJSON is the summary of a run of a mapping.
 type ingestJSON struct {
-	Mapping     string           `json:"mapping"`     // its name
-	Records     int64            `json:"records"`     // records that were read
-	Unmatched   int64            `json:"unmatched"`   // records that no step of the mapping matched
-	Bad         int64            `json:"bad"`         // records that could not be read or mapped
-	Steps       int64            `json:"steps"`       // the steps of the other records: the sum of the next three
-	Refused     int64            `json:"refused"`     // steps that Spex refused
-	Waiting     int64            `json:"waiting"`     // steps that had no response when the run ended
-	Effects     map[string]int64 `json:"effects"`     // the other steps: `step`, `began`, `adopted`, `resynced`, `unchanged`, `already_read`, `unknown`, `forgotten`
-	Conformance map[string]int64 `json:"conformance"` // the steps that this run stored: `ok`, `new`, `pending`, `unclear`, `forbidden`
-	Deviations  int64            `json:"deviations"`  // the sum of `unclear` and `forbidden`
-	Gaps        int              `json:"gaps"`        // how often the source had lost records before they were read
+	Mapping     string              `json:"mapping"`     // its name
+	Records     int64               `json:"records"`     // records that were read
+	Unmatched   int64               `json:"unmatched"`   // records that no step of the mapping matched
+	Bad         int64               `json:"bad"`         // records that could not be read or mapped
+	Steps       int64               `json:"steps"`       // the steps of the other records: the sum of the next three
+	Refused     int64               `json:"refused"`     // steps that Spex refused
+	Waiting     int64               `json:"waiting"`     // steps that had no response when the run ended
+	Effects     map[string]int64    `json:"effects"`     // the other steps: `step`, `began`, `adopted`, `resynced`, `unchanged`, `already_read`, `unknown`, `forgotten`
+	Conformance map[string]int64    `json:"conformance"` // the steps that this run stored: `ok`, `new`, `pending`, `unclear`, `forbidden`
+	Deviations  int64               `json:"deviations"`  // the sum of `unclear` and `forbidden`
+	Gaps        int                 `json:"gaps"`        // how often the source had lost records before they were read
+	Specs       []view.StandingJSON `json:"specs"`       // how the specifications of the mapping stand now
 }
 
 func ingestToJSON(name string, c ingest.Counts) ingestJSON {
@@ -82,11 +84,6 @@ func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
 	l.Add("verdicts", cmp.Or(strings.Join(verdicts, ", "), "none"))
 	if s.Gaps > 0 {
 		l.Add("gaps", cli.Cell{Text: fmt.Sprintf("%d: the source had lost records, see the log", s.Gaps), Style: cli.Warn})
-	}
-	if s.Deviations > 0 {
-		l.Add("deviations", cli.Cell{Text: fmt.Sprintf("%d: see 'spex deviations'", s.Deviations), Style: cli.Bad})
-	} else {
-		l.Add("deviations", "0")
 	}
 	l.Write(w, p)
 }

@@ -30,6 +30,7 @@ import (
 type logCheck struct {
 	stepFlags
 	out, picture string
+	unchecked    bool
 
 	definition *typesv1.Specification
 	reading    *logcheck.Reading
@@ -60,6 +61,7 @@ that on_error rejects. It is 3 if an event could not be checked.
 		},
 	}
 	c.register(cmd)
+	cmd.Flags().BoolVar(&c.unchecked, "fail-on-unchecked", false, "exit with status 1 if a rule was unchecked, or never ran")
 	cmd.Flags().StringVar(&c.out, "out", "", "CSV `file` with a row for each finding")
 	cmd.Flags().StringVar(&c.picture, "draw", "", "SVG `file` with the graph, its traffic and the forbidden steps")
 	return cmd
@@ -219,15 +221,12 @@ func (c *logCheck) note(a *cli.App, log *eventlog.Log, s *logcheck.Summary) {
 
 // outcome returns an error if the exit status must not be 0.
 func (c *logCheck) outcome(s *logcheck.Summary) error {
-	rejected := s.Findings[logcheck.Forbidden] + s.Findings[logcheck.Broken] + s.Findings[logcheck.Overdue]
-	if c.definition.GetErrorPolicy().GetTransitionTimeout() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT {
-		rejected += s.Findings[logcheck.Timeout]
-	}
+	list := s.List().GetSummary()
 	switch {
 	case s.Findings[logcheck.Refused] > 0:
 		return fmt.Errorf("%s could not be checked to the end", cli.Plural(s.Findings[logcheck.Refused], "case"))
-	case rejected > 0:
+	case list.GetFailing() > 0:
 		return cli.AnswerNo("deviations in %d of %s", s.Deviating, cli.Plural(s.Cases, "case"))
 	}
-	return nil
+	return view.Gates{Deviation: true, Unchecked: c.unchecked}.Check(list)
 }

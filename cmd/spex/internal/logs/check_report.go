@@ -15,15 +15,16 @@ import (
 
 // LogCheckJSON is the result of checking an event log.
 type LogCheckJSON struct {
-	File            string `json:"file"`
-	Spec            string `json:"spec"`             // the name of the specification
-	Cases           int64  `json:"cases"`            // the sum of the next three
-	ConformingCases int64  `json:"conforming_cases"` // cases without a finding
-	DeviatingCases  int64  `json:"deviating_cases"`  // cases with a forbidden step, a broken or overdue rule, or a timeout
-	IncompleteCases int64  `json:"incomplete_cases"` // other cases, in which a rule or an event could not be checked
-	AdoptedCases    int64  `json:"adopted_cases"`    // cases that began before the log
-	TiedCases       int64  `json:"tied_cases"`       // cases with a deviation that depends on the order of equal times
-	SequenceColumn  string `json:"sequence_column"`  // a column that would settle that order, or empty
+	Summary         view.VerdictJSON `json:"summary"` // the deviations in one line, and what was not checked
+	File            string           `json:"file"`
+	Spec            string           `json:"spec"`             // the name of the specification
+	Cases           int64            `json:"cases"`            // the sum of the next three
+	ConformingCases int64            `json:"conforming_cases"` // cases without a finding
+	DeviatingCases  int64            `json:"deviating_cases"`  // cases with a forbidden step, a broken or overdue rule, or a timeout
+	IncompleteCases int64            `json:"incomplete_cases"` // other cases, in which a rule or an event could not be checked
+	AdoptedCases    int64            `json:"adopted_cases"`    // cases that began before the log
+	TiedCases       int64            `json:"tied_cases"`       // cases with a deviation that depends on the order of equal times
+	SequenceColumn  string           `json:"sequence_column"`  // a column that would settle that order, or empty
 
 	Events          int64                 `json:"events"`           // those by conformance, and the unchecked ones
 	Conformance     ConformanceCountsJSON `json:"conformance"`      // the checked events by conformance
@@ -53,6 +54,7 @@ type logReadingJSON struct {
 
 // findingGroupJSON counts the findings of one kind about one transition, rule or state. The fields from Transition on describe an example.
 type findingGroupJSON struct {
+	ID             string              `json:"id"`               // the id that the deviation has in a cluster; empty for what was not checked
 	Finding        string              `json:"finding"`          // `forbidden`, `rule_broken`, `rule_overdue`, `timeout`, `rule_unchecked` or `not_checked`
 	Rule           string              `json:"rule"`             // empty for transitions and timeouts
 	Count          int64               `json:"count"`            // the number of findings
@@ -75,7 +77,7 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) L
 		Conformance: ConformanceCountsJSON{OK: e.OK, New: e.New, Unclear: e.Unclear, Forbidden: e.Forbidden},
 		Timeouts:    s.Findings[logcheck.Timeout], OtherFindings: s.Ungrouped, Rules: []replayRuleJSON{},
 		Reading: logReadingJSON{Mode: string(c.reading.Mode()), Case: columns.Case, Timestamp: columns.Timestamp, Sequence: columns.Sequence},
-		Lines:   linesToJSON(log.Counts()), Notes: log.Notes(),
+		Lines:   linesToJSON(log.Counts()), Notes: log.Notes(), Summary: view.VerdictToJSON(s.List()),
 	}
 	out.Reading.Action, out.Reading.State, out.Reading.OldState = c.reading.Columns()
 	if c.clock.on() {
@@ -90,7 +92,7 @@ func (c *logCheck) toJSON(path string, log *eventlog.Log, s *logcheck.Summary) L
 	out.Findings = cli.MapSlice(s.Groups, func(g *logcheck.Group) findingGroupJSON {
 		f := &g.Example
 		return findingGroupJSON{
-			Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
+			ID: s.ID(g), Finding: string(f.Kind), Rule: f.Rule, Count: g.Findings, Cases: g.Cases, DependsOnOrder: g.Tied, Consequences: g.Consequences,
 			Transition: view.TransitionJSON{From: f.Step.From, Action: f.Step.Action, To: f.Step.To}, Case: f.Case, Line: f.Line, Time: view.JSONTime(f.Time), Reason: f.Reason,
 		}
 	})
@@ -112,6 +114,7 @@ func (c *logCheck) draw(w io.Writer, p cli.Painter, l *LogCheckJSON, log *eventl
 	drawFindingGroups(w, p, l, log.Counts().Unit)
 	cli.Println(w, "")
 	var pairs cli.Pairs
+	pairs.Add("summary", l.Summary.Headline)
 	pairs.Add("cases", joinCounts(count{l.ConformingCases, "conforming"}, count{l.DeviatingCases, "deviating"}, count{l.IncompleteCases, "not fully checked"}))
 	if l.AdoptedCases > 0 {
 		pairs.Add("adopted", cli.Plural(l.AdoptedCases, "case")+" that began before the log")

@@ -23,6 +23,8 @@ type ReplayJSON struct {
 	Rules       []replayRuleJSON      `json:"rules"`       // the rules of the specification
 
 	RepeatedStates int64 `json:"repeated_states"` // with states alone, rows that repeat the state of their case; they are not events
+
+	Specs []view.StandingJSON `json:"specs"` // how the specification stands now
 }
 
 // ConformanceCountsJSON counts steps by conformance.

@@ -1,6 +1,7 @@
 package logs
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,7 +18,6 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -37,7 +37,7 @@ type replayFlags struct {
 	stepFlags
 	spec        string
 	concurrency int
-	fail        bool
+	gates       view.Gates
 	live        bool
 	continues   bool
 }
@@ -86,7 +86,7 @@ servers with --addr, so that the replay continues when one of them is down.
 	cmd.Flags().BoolVar(&f.live, "live", false, "the instances go on: deadlines count from now, by the clock of the cluster")
 	cmd.MarkFlagsMutuallyExclusive("live", "until")
 	cmd.Flags().IntVar(&f.concurrency, "concurrency", 256, "cases in flight at a time")
-	cmd.Flags().BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 when a step is not ok, a rule is overdue, or for a timeout that on_error rejects")
+	f.gates.Flags(cmd)
 	return cmd
 }
 
@@ -153,12 +153,12 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		logfile.PrintNotes(a, log)
 		r.noteReading(a, log)
 		out := r.summary(a.Now().Sub(started))
-		return reportReplay(a, r, log, out, f, runErr)
+		return reportReplay(ctx, a, r, log, out, f, runErr)
 	})
 }
 
 // reportReplay shows the summary and returns an error if the exit status must not be 0.
-func reportReplay(a *cli.App, r *replayer, log *eventlog.Log, out ReplayJSON, f replayFlags, runErr error) error {
+func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Log, out ReplayJSON, f replayFlags, runErr error) error {
 	for _, problem := range r.problems.list() {
 		a.Notef("%s", problem)
 	}
@@ -173,7 +173,12 @@ func reportReplay(a *cli.App, r *replayer, log *eventlog.Log, out ReplayJSON, f 
 		return runErr
 	}
 	timed := r.clock.on() && logcheck.HasTimeouts(r.definition)
-	if err := a.Emit(out, func(w io.Writer, p cli.Painter) { drawReplay(w, p, out, f.spec, timed) }); err != nil {
+	standing := view.ReadStanding(ctx, a, r.client, f.spec)
+	out.Specs = standing.JSON()
+	if err := a.Emit(out, func(w io.Writer, p cli.Painter) {
+		drawReplay(w, p, out, f.spec, timed)
+		standing.Draw(w, p)
+	}); err != nil {
 		return err
 	}
 	if timed {
@@ -188,20 +193,15 @@ func reportReplay(a *cli.App, r *replayer, log *eventlog.Log, out ReplayJSON, f 
 	if n := r.initDeviations.Load(); n > 0 {
 		a.Warnf("%s deviated too; they are not counted as events", cli.Plural(n, "initialisation"))
 	}
-	deviations := out.Conformance.deviating() + r.initDeviations.Load()
 	switch {
 	case out.Errors > 0:
 		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "event"))
-	case f.fail && deviations > 0:
-		return cli.AnswerNo("%s", cli.Plural(deviations, "deviating step"))
-	case f.fail && out.violatedRules() > 0:
-		return cli.AnswerNo("%s", cli.Plural(out.violatedRules(), "violated rule"))
-	case f.fail && out.Timeouts > 0 && r.definition.GetErrorPolicy().GetTransitionTimeout() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT:
-		return cli.AnswerNo("%s", cli.Plural(out.Timeouts, "timeout"))
-	case f.fail && out.Conformance.Pending > 0:
+	case f.gates.Any() && out.Conformance.Pending > 0:
 		return cli.AnswerNo("%s without a verdict: run the command again, or with another --prefix if the verdicts are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
+	case f.gates.Any() && out.Cases == 0:
+		return cli.AnswerNo("nothing was checked: no event became a step")
 	}
-	return nil
+	return standing.Check(f.gates)
 }
 
 func drawReplay(w io.Writer, p cli.Painter, r ReplayJSON, specName string, timed bool) {
@@ -227,9 +227,6 @@ func drawReplay(w io.Writer, p cli.Painter, r ReplayJSON, specName string, timed
 	t.Row("events per second", fmt.Sprintf("%.0f", r.EventsPerSecond))
 	t.Write(w, p)
 	drawReplayRules(w, p, r.Rules)
-	if r.Conformance.deviating() > 0 || r.violatedRules() > 0 {
-		cli.Printf(w, "\nSee what deviated: spex deviations --spec %s\n", specName)
-	}
 }
 
 // isTemporary reports whether an error is about the state of the cluster and not about the step.

@@ -108,16 +108,6 @@ func (f *replayFindings) noteTimeouts(a *cli.App) {
 	}
 }
 
-// violatedRules returns how many rules were broken or overdue.
-func (r ReplayJSON) violatedRules() (n int) {
-	for _, rule := range r.Rules {
-		if rule.Broken+rule.Overdue > 0 {
-			n++
-		}
-	}
-	return n
-}
-
 func drawReplayRules(w io.Writer, p cli.Painter, rules []replayRuleJSON) {
 	if len(rules) == 0 {
 		return

@@ -22,10 +22,11 @@ const shownOccurrences = 20
 
 // deviationsFlags are the flags of spex deviations.
 type deviationsFlags struct {
-	spec, since, until                       string
-	states, kinds                            []string
-	limit                                    int
-	fail, failUnchecked, unreviewed, summary bool
+	spec, since, until  string
+	states, kinds       []string
+	limit               int
+	unreviewed, summary bool
+	gates               view.Gates
 }
 
 // NewDeviationsCommand returns the command spex deviations.
@@ -69,8 +70,7 @@ for anything that was not checked. --state, --unreviewed and --limit change neit
 	flags.StringVar(&f.since, "since", "", "only what the cluster received from this `time` on: 24h, 7d, 2026-12-01 or 2026-12-01T18:00:00Z; the counts still cover all time")
 	flags.StringVar(&f.until, "until", "", "only what the cluster received up to this `time`")
 	flags.IntVar(&f.limit, "limit", api.DefaultDeviations, "list at most this many; those that fail a gate stay")
-	flags.BoolVar(&f.fail, "fail-on-deviation", false, "exit with status 1 for a deviation that is open or back, or if nothing was checked")
-	flags.BoolVar(&f.failUnchecked, "fail-on-unchecked", false, "exit with status 1 if anything was not checked")
+	f.gates.Flags(cmd)
 	flags.BoolVar(&f.unreviewed, "unreviewed", false, "the same as --state open,back")
 	flags.BoolVar(&f.summary, "summary", false, "with -o json: print an object that also has what was checked, and what was not")
 	for name, words := range map[string][]string{"state": triage.States(), "kind": triage.Kinds()} {
@@ -143,8 +143,14 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	if err != nil {
 		return err
 	}
-	if s := resp.GetSummary(); a.Options.Output == cli.OutputJSON && !f.summary && s.GetNothingChecked() && !f.fail && !f.failUnchecked {
+	if s := resp.GetSummary(); a.Options.Output == cli.OutputJSON && !f.summary && s.GetNothingChecked() && !f.gates.Any() {
 		a.Warnf("%s", s.GetGate())
+	}
+	for _, o := range resp.GetOverflow() {
+		if !one && !o.GetLastStoredTime().AsTime().Before(req.GetSince().AsTime()) {
+			a.Warnf("%s version %d has too many distinct deviations to list all. Not listed: %s, %d forbidden and %d unclear, the last at %s", o.GetSpec(), o.GetSpecVersion(),
+				cli.Plural(o.GetSteps(), "step"), o.GetForbiddenSteps(), o.GetUnclearSteps(), cli.ShowSecond(o.GetLastStoredTime().AsTime()))
+		}
 	}
 	if resp.GetListTruncated() {
 		a.Notef("There are more deviations: raise --limit, which is %d.", f.limit)
@@ -152,7 +158,7 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	if failures := resp.GetFailures(); len(failures) > 0 {
 		return &client.PartialError{Failures: failures}
 	}
-	return view.Gate(resp.GetSummary(), f.fail, f.failUnchecked)
+	return f.gates.Check(resp.GetSummary())
 }
 
 func newMarkCommand(a *cli.App) *cobra.Command {

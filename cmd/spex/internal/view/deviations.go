@@ -64,17 +64,6 @@ func listEarlier(ctx context.Context, c *client.Client, req *spexv1.ListDeviatio
 	return resp, nil
 }
 
-// Gate returns the error of a command whose gates fail, or nil. The server has decided that.
-func Gate(s *spexv1.DeviationSummary, onDeviation, onUnchecked bool) error {
-	switch {
-	case onDeviation && s.GetGate() != "":
-		return cli.AnswerNo("%s", s.GetGate())
-	case onUnchecked && s.GetUncheckedGate() != "":
-		return cli.AnswerNo("%s", s.GetUncheckedGate())
-	}
-	return nil
-}
-
 // allowByName supplies a fact that the oldest servers leave open for a model with gaps: whether the
 // specification has exactly this transition. No other server calls a deviation with this reason unclear.
 func allowByName(ctx context.Context, c *client.Client, deviations []*spexv1.DeviationInfo) {

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/internal/view"
@@ -15,12 +16,18 @@ import (
 func NewDeviationReader() func(client.Report) (drill.Deviation, bool) {
 	shown := newShown()
 	return func(r client.Report) (drill.Deviation, bool) {
+		if rule := r.GetFinding().GetRule(); rule != "" {
+			return drill.Deviation{
+				Namespace: r.GetNamespace(), Spec: r.GetSpec(), Instance: r.GetInstance(), Seq: r.GetSeq(), ID: r.GetDeviationId(), Kind: view.KindName(r.GetKind()),
+				What: fmt.Sprintf("rule %s: %s", rule, strings.TrimPrefix(view.KindName(r.GetKind()), "rule_")), Why: r.GetExplanation(),
+			}, true
+		}
 		e := reportToEvent(r)
 		if e.Conformance == client.ConformanceNew || e.Consequence() || e.AlsoDeviation || shown.seen(e) {
 			return drill.Deviation{}, false
 		}
 		return drill.Deviation{
-			Namespace: e.Namespace, Spec: e.Spec, Instance: e.Instance, Seq: e.Seq, Kind: e.Kind, What: e.describeStep(), Why: e.Explanation,
+			Namespace: e.Namespace, Spec: e.Spec, Instance: e.Instance, Seq: e.Seq, ID: r.GetDeviationId(), Kind: e.Kind, What: e.describeStep(), Why: e.Explanation,
 		}, true
 	}
 }

@@ -166,6 +166,25 @@ groups:
         annotations:
           summary: "Spex: {{ $labels.specification }} deviates in {{ $value }} ways that nobody has reviewed"
           command: "spex deviations --namespace {{ or $labels.exported_namespace $labels.namespace }} --spec {{ $labels.specification }}"
+      - alert: SpexDeviationsOpen
+        # It waits for late steps that withdraw the findings, and ends when each deviation is marked as known or fixed.
+        expr: max by (cluster, job, namespace, exported_namespace, specification) (spex_deviations_failing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: {{ $labels.specification }} has {{ $value }} deviations that are open or back"
+          command: "spex deviations --namespace {{ or $labels.exported_namespace $labels.namespace }} --unreviewed"
+      - alert: SpexDeviationBack
+        expr: max by (cluster, job, namespace, exported_namespace, specification) (spex_deviations_by_state{state="back"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: a deviation of {{ $labels.specification }} has happened again after it was fixed"
+      - alert: SpexListIncomplete
+        expr: max by (cluster, job, namespace, exported_namespace) (spex_blind_spots{kind=~"shard|truncated"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: a part of the deviations cannot be read, so the other alerts may miss them"
       - alert: SpexForbiddenSteps
         # In the last half hour, and also in the day before it. Unlike SpexDeviations, a rejection does not end it.
         # The last line ends it when the specification is deleted.

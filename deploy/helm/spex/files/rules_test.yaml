@@ -174,3 +174,23 @@ tests:
       - {eval_time: 40m, alertname: SpexStepsLost, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: held steps of order could not be applied"}}]}
       - {eval_time: 41m, alertname: SpexForbiddenSteps, exp_alerts: []}
       - {eval_time: 41m, alertname: SpexStepsLost, exp_alerts: []}
+  # A deviation is fixed after 10 minutes, and back after 20. From then on, a shard does not respond.
+  - interval: 1m
+    input_series:
+      - {series: 'spex_deviations_failing{instance="n1", namespace="shop", specification="order"}', values: "2x9 0x9 1x30"}
+      - {series: 'spex_deviations_by_state{instance="n1", namespace="shop", specification="order", kind="timeout", state="back"}', values: "_x20 1x30"}
+      - {series: 'spex_deviations_by_state{instance="n1", namespace="shop", specification="order", kind="step", state="known"}', values: "1x50"}
+      - {series: 'spex_blind_spots{instance="n1", namespace="shop", specification="order", kind="rule_never_ran"}', values: "1x50"}
+      - {series: 'spex_blind_spots{instance="n1", namespace="shop", kind="shard"}', values: "_x20 1x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SpexDeviationsOpen, exp_alerts: []}
+      - eval_time: 6m
+        alertname: SpexDeviationsOpen
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, specification: order}
+            exp_annotations: {summary: "Spex: order has 2 deviations that are open or back", command: "spex deviations --namespace shop --unreviewed"}
+      - {eval_time: 12m, alertname: SpexDeviationsOpen, exp_alerts: []}
+      - {eval_time: 19m, alertname: SpexDeviationBack, exp_alerts: []}
+      - {eval_time: 21m, alertname: SpexDeviationBack, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: a deviation of order has happened again after it was fixed"}}]}
+      - {eval_time: 30m, alertname: SpexListIncomplete, exp_alerts: []}
+      - {eval_time: 36m, alertname: SpexListIncomplete, exp_alerts: [{exp_labels: {severity: warning, namespace: shop}, exp_annotations: {summary: "Spex: a part of the deviations cannot be read, so the other alerts may miss them"}}]}

@@ -256,7 +256,11 @@ type Seen struct {
 	// The explanation of the finding about last_instance. It quotes the data of steps.
 	Finding string `protobuf:"bytes,500,opt,name=finding,proto3" json:"finding,omitempty"`
 	// How many of the counted findings were withdrawn.
-	Withdrawn     uint64 `protobuf:"varint,501,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	Withdrawn uint64 `protobuf:"varint,501,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	// The id of the deviation; empty if the topic stands for several.
+	DeviationId string `protobuf:"bytes,900,opt,name=deviation_id,json=deviationId,proto3" json:"deviation_id,omitempty"`
+	// If it is back: when it was fixed.
+	FixedTime     int64 `protobuf:"varint,901,opt,name=fixed_time,json=fixedTime,proto3" json:"fixed_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -368,6 +372,20 @@ func (x *Seen) GetWithdrawn() uint64 {
 	return 0
 }
 
+func (x *Seen) GetDeviationId() string {
+	if x != nil {
+		return x.DeviationId
+	}
+	return ""
+}
+
+func (x *Seen) GetFixedTime() int64 {
+	if x != nil {
+		return x.FixedTime
+	}
+	return 0
+}
+
 // NotifyMessage is a message about a topic. It stays the same while it is delivered, even
 // if more happens on the topic.
 type NotifyMessage struct {
@@ -466,7 +484,7 @@ const file_spex_state_v1_notify_proto_rawDesc = "" +
 	" \x01(\x04R\ttoldCount\x126\n" +
 	"\amessage\x18\v \x01(\v2\x1c.spex.state.v1.NotifyMessageR\amessage\x12\x13\n" +
 	"\x04rule\x18\xf4\x03 \x01(\tR\x04rule\x12&\n" +
-	"\x0efirst_deadline\x18\xf5\x03 \x01(\x03R\rfirstDeadline\"\xf5\x02\n" +
+	"\x0efirst_deadline\x18\xf5\x03 \x01(\x03R\rfirstDeadline\"\xb9\x03\n" +
 	"\x04Seen\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x1b\n" +
@@ -478,7 +496,10 @@ const file_spex_state_v1_notify_proto_rawDesc = "" +
 	"\x10first_event_time\x18\xe8\x01 \x01(\x03R\x0efirstEventTime\x12'\n" +
 	"\x0flast_event_time\x18\xe9\x01 \x01(\x03R\rlastEventTime\x12\x19\n" +
 	"\afinding\x18\xf4\x03 \x01(\tR\afinding\x12\x1d\n" +
-	"\twithdrawn\x18\xf5\x03 \x01(\x04R\twithdrawn\"\x85\x01\n" +
+	"\twithdrawn\x18\xf5\x03 \x01(\x04R\twithdrawn\x12\"\n" +
+	"\fdeviation_id\x18\x84\a \x01(\tR\vdeviationId\x12\x1e\n" +
+	"\n" +
+	"fixed_time\x18\x85\a \x01(\x03R\tfixedTime\"\x85\x01\n" +
 	"\rNotifyMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12'\n" +

@@ -1,0 +1,125 @@
+package view
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/cmd/spex/cli"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Gates are the flags by which a command fails for the list of deviations.
+type Gates struct{ Deviation, Unchecked bool }
+
+// Flags adds the flags to a command.
+func (g *Gates) Flags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&g.Deviation, "fail-on-deviation", false, "exit with status 1 for a deviation that is open or back, unless on_error accepts it, or if nothing was checked")
+	cmd.Flags().BoolVar(&g.Unchecked, "fail-on-unchecked", false, "exit with status 1 if anything was not checked")
+}
+
+// Any reports whether a gate is asked for.
+func (g Gates) Any() bool { return g.Deviation || g.Unchecked }
+
+// Check returns the error of a command whose gate fails, or nil. The list has decided that.
+func (g Gates) Check(s *spexv1.DeviationSummary) error {
+	switch {
+	case g.Deviation && s.GetGate() != "":
+		return cli.AnswerNo("%s", s.GetGate())
+	case g.Unchecked && s.GetUncheckedGate() != "":
+		return cli.AnswerNo("%s", s.GetUncheckedGate())
+	}
+	return nil
+}
+
+// standingRows is how many deviations of a specification the summary of a command shows.
+const standingRows = 10
+
+// Standing is the list of deviations of the specifications to which a command has sent steps.
+type Standing struct {
+	specs []string
+	lists []*spexv1.ListDeviationsResponse
+	// err is why the lists of the other specifications are missing.
+	err error
+}
+
+// StandingJSON is how a specification stands after a command, with all that the cluster has checked of it.
+type StandingJSON struct {
+	Spec string `json:"spec"` // its name
+	VerdictJSON
+	Worst []worstJSON `json:"worst"` // the worst ten deviations that are open or back
+}
+
+// worstJSON names a deviation.
+type worstJSON struct {
+	ID    string `json:"id"`    // for `spex deviations`
+	State string `json:"state"` // `open` or `back`
+	Title string `json:"title"` // what deviates
+	Count uint64 `json:"count"` // how often it has happened
+}
+
+// ReadStanding reads the lists, also after an interrupt. It warns if that fails.
+func ReadStanding(ctx context.Context, a *cli.App, c *client.Client, specs ...string) (s Standing) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(a.Options.Timeout, SpecLookup))
+	defer cancel()
+	for _, name := range specs {
+		resp, err := ListDeviations(ctx, a, c, &spexv1.ListDeviationsRequest{Spec: name, Unreviewed: true, Limit: standingRows, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
+		if err != nil {
+			s.err = fmt.Errorf("could not read the deviations of %s: %w", name, err)
+			a.Warnf("%s", a.Describe(s.err))
+			break
+		}
+		s.specs, s.lists = append(s.specs, name), append(s.lists, resp)
+	}
+	return s
+}
+
+// JSON returns the lists that could be read.
+func (s Standing) JSON() []StandingJSON {
+	out := []StandingJSON{}
+	for i, resp := range s.lists {
+		out = append(out, StandingJSON{s.specs[i], VerdictToJSON(resp), cli.MapSlice(resp.GetList(), func(d *spexv1.DeviationInfo) worstJSON {
+			return worstJSON{d.GetId(), d.GetState(), d.GetTitle(), d.GetCount()}
+		})})
+	}
+	return out
+}
+
+// Draw writes the lists.
+func (s Standing) Draw(w io.Writer, p cli.Painter) {
+	for i, resp := range s.lists {
+		cli.Printf(w, "\n%s\n", p.Paint(cli.Header, s.specs[i]+", with all earlier steps:"))
+		DrawDeviations(w, p, resp, false)
+		if resp.GetListTruncated() {
+			cli.Printf(w, "'spex deviations --spec %s' lists all.\n", ShellWord(s.specs[i]))
+		}
+	}
+}
+
+// Check returns the error of the first gate that fails. One whose list is missing does. A specification without any step only
+// fails Gates.Deviation if all are so: a source may have nothing for it.
+func (s Standing) Check(g Gates) error {
+	var idle error
+	checked := false
+	for i, resp := range s.lists {
+		err := g.Check(resp.GetSummary())
+		if err != nil && len(s.lists) > 1 {
+			err = cli.AnswerNo("%s: %v", s.specs[i], err)
+		}
+		if nothing := resp.GetSummary().GetNothingChecked(); nothing && !g.Unchecked {
+			idle = err
+		} else if checked = true; err != nil {
+			return err
+		}
+	}
+	switch {
+	case g.Any() && s.err != nil:
+		return s.err
+	case checked:
+		return nil
+	}
+	return idle
+}

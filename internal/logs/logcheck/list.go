@@ -1,0 +1,87 @@
+package logcheck
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/triage"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// ID returns the id that the deviation of a group has in a cluster, or "" if it is about something that was not checked.
+func (s *Summary) ID(g *Group) string {
+	if !g.Example.Kind.Deviates() {
+		return ""
+	}
+	return triage.ID(s.keyOf(&g.Example))
+}
+
+func (s *Summary) keyOf(f *Finding) ledger.Key {
+	k := ledger.Key{Spec: s.reading.def.GetName(), Version: 1, Rule: f.Rule}
+	switch f.Kind {
+	case Broken:
+		k.Kind = ledger.Broken
+	case Overdue:
+		k.Kind = ledger.Overdue
+	case Timeout:
+		k.Kind, k.Transition.From = ledger.Timeout, f.Step.To
+	default:
+		k.Kind, k.Transition = ledger.Step, f.Step
+	}
+	return k
+}
+
+// List returns the list of deviations that a cluster would have after the log, as far as its summary and its gates need it.
+func (s *Summary) List() *spexv1.ListDeviationsResponse {
+	def, now, e := s.reading.def, time.Now(), s.Events
+	f := triage.Findings{
+		Specs:   map[string]triage.Spec{def.GetName(): {Versions: []*triage.Version{{Number: 1, Definition: def}}}},
+		Checked: []*spexv1.Checked{{Spec: def.GetName(), Steps: uint64(e.OK + e.New + e.Unclear + e.Forbidden), Instances: uint64(s.Cases), LastStepTime: timestamppb.New(now)}},
+	}
+	taken, left := map[string]uint64{}, map[Kind]int64{Forbidden: s.Findings[Forbidden], Timeout: s.Findings[Timeout]}
+	for t, n := range s.traffic {
+		taken[t.Action] += n
+	}
+	add := func(example *Finding, n int64) {
+		d := triage.Part(s.keyOf(example))
+		if d.Count = uint64(n); example.Kind == Forbidden {
+			d.Conformance, taken[example.Step.Action] = conformance.Forbidden, taken[example.Step.Action]+d.Count
+		}
+		f.Parts = append(f.Parts, d)
+	}
+	for _, g := range s.Groups {
+		if g.Example.Kind.Deviates() {
+			add(&g.Example, g.Findings)
+			left[g.Example.Kind] -= g.Findings + g.Consequences
+		}
+	}
+	for kind, n := range left {
+		if n > 0 { // those that are in no group
+			add(&Finding{Kind: kind}, n)
+		}
+	}
+	for _, r := range def.GetRules() {
+		found := func(kind Kind) uint64 {
+			if g := s.groups[groupKey{kind: kind, rule: r.GetName()}]; g != nil {
+				return uint64(g.Findings)
+			}
+			return 0
+		}
+		c := &typesv1.RuleCounts{Broken: found(Broken), Overdue: found(Overdue), Unchecked: found(Unchecked)}
+		for action, n := range taken {
+			if slices.Contains(r.GetActions(), action) {
+				c.Passed += n
+			}
+		}
+		c.Passed -= min(c.Passed, c.Broken+c.Overdue+c.Unchecked)
+		f.Rules = append(f.Rules, &spexv1.RuleInfo{Spec: def.GetName(), SpecVersion: 1, Rule: r, Counts: c})
+	}
+	resp := &spexv1.ListDeviationsResponse{}
+	triage.List(resp, &spexv1.ListDeviationsRequest{Limit: uint32(len(f.Parts))}, f, now)
+	return resp
+}

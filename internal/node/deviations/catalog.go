@@ -1,0 +1,49 @@
+package deviations
+
+import (
+	"time"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/triage"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Decisions reads what the catalog has decided about deviations.
+type Decisions struct{ Catalog *fsm.Catalog }
+
+func (c Decisions) spec(namespace, name string) triage.Spec {
+	s := triage.Spec{Decision: func(id string) *statev1.Decision { return c.Catalog.Decision(namespace, name, id) }}
+	for _, v := range c.Catalog.Versions(namespace, name) {
+		learning := v.Model.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && !lookup.Judges(v.Definition)
+		s.Versions = append(s.Versions, &triage.Version{Number: v.Key.Version, Definition: v.Definition, Applied: v.AppliedAt, Learning: learning})
+	}
+	return s
+}
+
+// DeletedSince reports whether a version was deleted after a time. Its instances keep running, and what they do afterwards counts.
+// Version 0 stands for those that are retired.
+func (c Decisions) DeletedSince(key fsm.SpecKey, at time.Time) bool {
+	if _, exists := c.Catalog.Spec(key.Namespace, key.Name, key.Version); key.Version != 0 && exists && !c.Catalog.Deleted(key) {
+		return false
+	}
+	if deletion := c.Catalog.Decision(key.Namespace, key.Name, ""); deletion != nil {
+		return at.UnixNano() <= deletion.GetTime()
+	}
+	// Below feature.Triage, the catalog only knows when the specification was applied again.
+	later := c.Catalog.Versions(key.Namespace, key.Name)
+	return c.Catalog.Deleted(key) && (len(later) == 0 || at.Before(later[len(later)-1].AppliedAt))
+}
+
+// StateOf returns the state that a report gives its deviation, and when that was decided. Of a report without a kind, only the id counts.
+func (c Decisions) StateOf(r *spexv1.Report, now time.Time) (state string, decided time.Time) {
+	d := triage.PartOf(r)
+	if d.GetKind() == triage.Step {
+		api.Note(c.Catalog, fsm.SpecKey{Namespace: r.GetNamespace(), Name: r.GetSpec(), Version: r.GetSpecVersion()}, d)
+	}
+	c.spec(r.GetNamespace(), r.GetSpec()).Judge(d, []uint64{r.GetSpecVersion()}, now)
+	return d.GetState(), d.GetTriage().GetTime().AsTime()
+}

@@ -1,0 +1,44 @@
+package spextest
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// ruleGaps has the words for the blind spots that a test can mend.
+var ruleGaps = map[string]string{triage.RuleUnchecked: "rule unchecked", triage.RuleNeverRan: "no test has decided the rule"}
+
+// reportDeviations prints the deviations that fail a gate, with their tests, and the rules that checked nothing. It returns whether
+// one of them is wrong whatever the other tests do.
+func (c *config) reportDeviations(ctx context.Context, m client.Triager) (violated bool, err error) {
+	resp, err := m.FindDeviations(ctx, &spexv1.ListDeviationsRequest{OnlyList: true})
+	if err != nil {
+		return false, err
+	}
+	for _, d := range resp.GetList() {
+		if !d.GetFails() || d.GetKind() == triage.Step && d.GetConformance() != client.ConformanceForbidden {
+			continue
+		}
+		what := "DEVIATION: " + d.GetTitle()
+		if d.GetRule() != "" {
+			what = "RULE VIOLATED: " + d.GetRule()
+		}
+		violated = true
+		fmt.Fprintf(c.output, "spextest: %s: %s (%d in all, last by %s)\n  %s\n", d.GetSpec(), what, d.GetCount(), ids.describe(d.GetLastInstance()), d.GetExplanation())
+	}
+	for _, b := range resp.GetBlindSpots() {
+		if b.GetKind() == triage.Held {
+			fmt.Fprintf(c.output, "spextest: %s\n", b.GetText())
+		} else if gap := ruleGaps[b.GetKind()]; gap != "" {
+			fmt.Fprintf(c.output, "spextest: %s: %s: %s\n", b.GetSpec(), gap, b.GetRule())
+		}
+		if b.GetExample() != nil {
+			fmt.Fprintf(c.output, "  %s\n  %s\n", b.GetText(), b.GetExample().GetExplanation())
+		}
+	}
+	return violated, nil
+}
