@@ -58,6 +58,14 @@ func (s *Server) listenForMonitors() error {
 	return nil
 }
 
+// MetricsAddr returns the address on which the server responds to monitors, or "" if it does not.
+func (s *Server) MetricsAddr() string {
+	if s.monitor == nil {
+		return ""
+	}
+	return s.monitor.listener.Addr().String()
+}
+
 // localStatus returns the state of the node, and nil before the node has found its cluster.
 func (s *Server) localStatus() *peerv1.StatusResponse {
 	n := s.Node()

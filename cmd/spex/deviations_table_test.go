@@ -39,6 +39,8 @@ transitions:
   - [new, weigh, new]
   - [new, book, booked]
   - [new, park, parked]
+  - [new, sort, left]
+  - [new, sort, right]
   - [booked, send, sent]
   - [parked, send, sent]
 data: {kilos: number}
@@ -60,7 +62,7 @@ type wrong struct {
 	event string
 }
 
-func takes(action, to string, opts ...client.CallOption) func(*testing.T, client.Manager, string) {
+func takes(action, to string, opts ...client.StepOption) func(*testing.T, client.Manager, string) {
 	return func(t *testing.T, m client.Manager, id string) {
 		t.Helper()
 		if _, err := m.Transition(t.Context(), id, action, to, opts...); err != nil && !errors.As(err, new(*client.DeviationError)) {
@@ -74,7 +76,7 @@ var wrongs = []wrong{
 	{triage.RuleBroken, []typesv1.ReportKind{ledger.Broken}, takes("weigh", "new", client.WithData(map[string]string{"kilos": "31"})), "weigh,new,31"},
 	{triage.RuleOverdue, []typesv1.ReportKind{ledger.Overdue}, takes("book", "booked"), "book,booked,"},
 	{triage.Timeout, []typesv1.ReportKind{ledger.Timeout}, takes("park", "parked"), "park,parked,"},
-	{triage.Lost, []typesv1.ReportKind{ledger.Lost}, takes("send", "", client.WithAfter("never")), ""},
+	{triage.Lost, []typesv1.ReportKind{ledger.Lost}, takes("sort", "", client.WithAfter("never")), ""},
 }
 
 // TestEveryKindOfReportHasItsRow makes whoever adds a kind of report decide how users learn of it.
@@ -179,15 +181,14 @@ func begin(t *testing.T, m client.Manager, round string) {
 }
 
 // deviate lets the instances of a round deviate, and returns the deviations once each has happened so often.
-func deviate(t *testing.T, m client.Manager, round string, count uint64) (rows map[string]*spexv1.DeviationInfo) {
+func deviate(t *testing.T, m client.Manager, round string, count uint64) map[string]*spexv1.DeviationInfo {
 	for _, w := range wrongs {
 		w.step(t, m, w.kind+round)
 	}
-	inproc.Eventually(t, "the deadlines to pass", func() bool {
-		rows = rowsOf(t, m)
-		return !slices.ContainsFunc(wrongs, func(w wrong) bool { return rows[w.kind].GetCount() < count })
-	})
-	return rows
+	for _, w := range wrongs {
+		inproc.Eventually(t, "the deviation of the kind "+w.kind, func() bool { return rowsOf(t, m)[w.kind].GetCount() >= count })
+	}
+	return rowsOf(t, m)
 }
 
 // rowsOf returns the deviations by their kinds.
@@ -257,7 +258,7 @@ var surfaces = map[string]func(d *depot, row *spexv1.DeviationInfo) (text, want 
 	},
 	"watch, as a drill reads it": func(d *depot, row *spexv1.DeviationInfo) (string, string) {
 		describe := watch.NewDeviationReader()
-		for r, err := range d.cl.Watch(d.t.Context(), client.WatchOptions{From: client.FromOldest, Kinds: digest.Reports}) {
+		for r, err := range d.cl.Watch(d.t.Context(), client.WatchOptions{Oldest: true, Kinds: digest.Reports}) {
 			if err != nil {
 				d.t.Fatal(err)
 			}
@@ -421,7 +422,7 @@ func TestEveryDeviationWithoutACluster(t *testing.T) {
 	for i, w := range wrongs {
 		if w.event != "" {
 			log := files.file("log.csv", "case,action,state,kilos,timestamp\na,"+w.event+",2026-01-01T00:00:00Z\nb,weigh,new,1,2026-01-02T00:00:00Z\n")
-			if text := files.fails("log", "check", log, files.file("parcel.yaml", parcelSpec), "-o", "json"); !strings.Contains(text, ids[i]) {
+			if text := files.fails("log", "check", log, files.file("parcel.yaml", parcelSpec), "--until", "2026-01-03", "-o", "json"); !strings.Contains(text, ids[i]) {
 				t.Errorf("spex log check lacks the id %s of %s:\n%s", ids[i], w.kind, text)
 			}
 		}

@@ -29,6 +29,7 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 	}
 	r := reader{shard: shard, req: req, checked: map[string]*spexv1.Checked{}}
 	resp.Summary = &spexv1.DeviationSummary{} // tells this response from that of an earlier release
+	states := shard.CountStates(req.GetNamespace(), req.GetSpec()) // first, so that the ledger has the finding of each overdue instance
 	entries, complete := shard.Ledger(req.GetNamespace(), req.GetSpec())
 	if !complete {
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Upgrade})
@@ -44,7 +45,8 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 			})
 		}
 	}
-	r.count(catalog, resp, now)
+	r.countSteps(catalog, resp, now)
+	r.countInstances(catalog, states)
 	resp.Checked = slices.Collect(maps.Values(r.checked))
 	return resp
 }
@@ -120,8 +122,8 @@ func (r reader) of(name string) *spexv1.Checked {
 	return r.checked[name]
 }
 
-// count finds out how much the shard has checked. The tallies have the steps that were ok, and the deviations all others.
-func (r reader) count(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, now time.Time) {
+// countSteps finds out how many steps the shard has checked. The tallies have the steps that were ok, and the deviations all others.
+func (r reader) countSteps(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse, now time.Time) {
 	namespace, ranged := r.req.GetNamespace(), r.req.GetSince() != nil || r.req.GetUntil() != nil
 	add := func(name, action string, all, inTime uint64, last int64) {
 		c := r.of(name)
@@ -158,9 +160,15 @@ func (r reader) count(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse,
 	for _, o := range resp.Overflow {
 		add(o.Spec, "", o.Steps, 0, api.UnixNanos(o.LastStoredTime))
 	}
+}
 
+// countInstances adds what exists, is overdue, or waits. It follows countSteps, which has counted the instances that began.
+func (r reader) countInstances(catalog *fsm.Catalog, states []fsm.StateCount) {
 	live := map[string]uint64{}
-	for _, s := range r.shard.CountStates(namespace, r.req.GetSpec()) {
+	for _, s := range states {
+		if catalog.Deleted(s.Spec) || cmp.Or(r.req.GetSpecVersion(), s.Spec.Version) != s.Spec.Version {
+			continue
+		}
 		c := r.of(s.Spec.Name)
 		live[c.Spec] += uint64(s.Instances)
 		if c.Instances = max(c.Instances, live[c.Spec]); s.Overdue > 0 { // an adopted instance has no initialisation
@@ -170,7 +178,7 @@ func (r reader) count(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse,
 			c.Overdue[s.State] += uint64(s.Overdue)
 		}
 	}
-	pending, held := r.shard.Unjudged(namespace)
+	pending, held := r.shard.Unjudged(r.req.GetNamespace())
 	for name, n := range pending {
 		if cmp.Or(r.req.GetSpec(), name) == name {
 			r.of(name).Pending = n

@@ -129,7 +129,8 @@ func (f Findings) deviations(checked []*spexv1.Checked, now time.Time) []*spexv1
 	for _, c := range checked {
 		for state, n := range c.Overdue {
 			d := Part(ledger.Key{Spec: c.Spec, Kind: ledger.Timeout, Transition: model.Transition{From: state}})
-			if sums[d.Id] == nil && !lateRules[c.Spec] {
+			timed := slices.ContainsFunc(f.Specs[c.Spec].Versions, func(v *Version) bool { return !v.allows(d) })
+			if timed && sums[d.Id] == nil && !lateRules[c.Spec] {
 				d.Count, d.Explanation = n, "These instances are overdue. An earlier release found that, and did not keep when."
 				add(d)
 			}
@@ -184,7 +185,7 @@ func order(o spexv1.DeviationOrder, a, b *spexv1.DeviationInfo) int {
 	c := first(a.State == Back, b.State == Back)
 	switch o {
 	case spexv1.DeviationOrder_DEVIATION_ORDER_WORST:
-		c = cmp.Or(stateRanks[a.State]-stateRanks[b.State], first(a.Fails, b.Fails), cmp.Compare(nanos(b.LastStoredTime), nanos(a.LastStoredTime)))
+		c = cmp.Or(stateRanks[a.State]-stateRanks[b.State], first(a.Fails, b.Fails), cmp.Compare(b.Count, a.Count))
 	case spexv1.DeviationOrder_DEVIATION_ORDER_NEWEST:
 		c = cmp.Or(c, first(a.Fails, b.Fails), cmp.Compare(FirstAt(b), FirstAt(a)))
 	}

@@ -127,7 +127,7 @@ func TestHeadlinesAndGates(t *testing.T) {
 		{func(w *world) { w.Checked[0].LastStepTime = at(-20) }, "No deviations" + checked + "; 1 specification without recent steps", "u"},
 		{func(w *world) { w.Specs["order"].Versions[0].Learning = true }, "No deviations" + checked + "; 1 specification still learning", "u"},
 		{func(w *world) { w.Checked[1].Pending = 2 }, "No deviations" + checked + "; 2 steps not judged yet", "u"},
-		{func(w *world) { w.resp.Failures = make([]*spexv1.ShardFailure, 1) }, "No deviations" + checked + "; 1 shard did not respond", "du"},
+		{func(w *world) { w.resp.Failures = make([]*spexv1.ShardFailure, 1) }, "The list is not complete: no deviations" + checked + "; 1 shard did not respond", "du"},
 		{func(w *world) { w.Checked = nil }, "Nothing was checked: no step has come yet", "du"},
 		{func(w *world) { w.Checked, w.Specs, w.Rules = nil, nil, nil }, `Nothing was checked: the namespace "shop" has no specification: see 'spex namespaces'`, "du"},
 		{func(w *world) { w.Checked, w.Specs, w.Others, w.req.Spec = nil, nil, []string{"order"}, "ordr" }, `Nothing was checked: the namespace "shop" has no specification "ordr": did you mean "order"?`, "du"},

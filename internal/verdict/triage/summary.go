@@ -38,6 +38,9 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 	case steps > 0:
 		line += fmt.Sprintf(" in the %s of this time", wording.Count(steps, "step"))
 	}
+	if incomplete >= 0 {
+		line = "The list is not complete: " + strings.ToLower(line[:1]) + line[1:]
+	}
 	clauses := append([]string{line}, unseen(resp.BlindSpots, s.NothingChecked)...)
 	if overdue > 0 {
 		clauses = slices.Insert(clauses, 1, wording.Count(overdue, "instance")+" overdue now")
