@@ -69,13 +69,15 @@ const at = (kind, id) => `${space()}/${kind}/${encodeURIComponent(id)}`;
 
 export const api = {
   specifications: (fields, signal) => call('GET', `${space()}/specifications${query(fields)}`, null, signal),
+  specification: (name, version, signal) => call('GET', at('specifications', name) + query({ version }), null, signal),
   model: (name, version, signal) => call('GET', at('models', name) + query({ spec_version: version }), null, signal),
   graph: (name, fields, signal) => call('GET', `${at('models', name)}/graph${query(fields)}`, null, signal),
   history: (name, fields, signal) => call('GET', `${at('models', name)}/history${query(fields)}`, null, signal),
   changes: (fields, signal) => call('GET', `${space()}/changes${query(fields)}`, null, signal),
   deviations: (fields, signal) => call('GET', `${space()}/deviations${query(fields)}`, null, signal),
   accept: (name, body) => call('POST', `${at('models', name)}/accept`, body),
-  reject: (name, body) => call('POST', `${at('models', name)}/reject`, body),
+  mark: body => call('POST', `${space()}/deviations:mark`, body),
+  namespaces: () => call('GET', 'v1/namespaces'),
   instances: (fields, signal) => call('GET', `${space()}/instances${query(fields)}`, null, signal),
   counts: (fields, signal) => call('GET', `${space()}/instances:count${query(fields)}`, null, signal),
   steps: (id, fields, signal) => call('GET', `${at('instances', id)}/history${query(fields)}`, null, signal),
@@ -85,9 +87,23 @@ export const api = {
   watchPath: fields => `${space()}/reports:watch${query(fields)}`,
 };
 
+const learning = new Map(); // a version never changes
+
+// learns reports whether a version has a model of its own, and not `model: specification`. That of a deleted one has none.
+export async function learns(spec, version, signal) {
+  const key = JSON.stringify([settings.namespace, spec, version]);
+  if (!learning.has(key)) {
+    const written = await api.specification(spec, version, signal).catch(problem => {
+      if (problem.status !== 404) throw problem;
+    });
+    learning.set(key, Boolean(written) && written.model !== 'specification');
+  }
+  return learning.get(key);
+}
+
 // transition returns the fields of a query that name a transition.
 export const transition = (field, t) => ({ [`${field}.from`]: t.from, [`${field}.action`]: t.action, [`${field}.to`]: t.to });
 
-// mayDecide reports whether the caller may accept and reject deviations. The server checks it in any case.
+// mayDecide reports whether the caller may mark and accept deviations. The server checks it in any case.
 export const mayDecide = (caller, spec) => !caller || caller.open || caller.grants.some(g => g.role === 'ROLE_ADMIN' ||
   g.role === 'ROLE_OWNER' && ['*', settings.namespace].includes(g.namespace) && (!g.specs.length || g.specs.includes(spec)));

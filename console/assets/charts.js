@@ -1,6 +1,7 @@
 // What the pictures and lists of a specification show.
 
 import { styleOf } from './parts.js';
+import { violations } from './rules.js';
 
 const id = t => JSON.stringify([t.from, t.action, t.to]);
 
@@ -17,6 +18,12 @@ export function moves(model, deviations) {
     else out.push({ ...d.transition, count: Number(d.count), mark: styleOf(d) });
   }
   return out;
+}
+
+// withRules names at each move that has happened the rules of its action that have a deviation in a list.
+export function withRules(all, rules, list) {
+  const violated = rules.filter(r => violations(r) && list.some(d => d.rule === r.rule.name));
+  return all.map(m => ({ ...m, rules: m.count ? violated.filter(r => r.rule.actions.includes(m.action)).map(r => r.rule.name) : [] }));
 }
 
 // Above this many moves, a reader sees less in a picture of everything.

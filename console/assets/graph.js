@@ -24,25 +24,52 @@ function path(points) {
   return `M${points[0]} ${points[1]}C${[...points.slice(2, -4), cx - dx, cy - dy, x - dx, y - dy].join(' ')}`;
 }
 
-// badge draws a text on the upper right corner of a state, or a tally on the lower left one, as far as the picture has room there.
-function badge(g, { state, text, label = text, href, tally }) {
-  const s = g.states.find(one => one.name === state);
-  if (!s) return null;
-  const width = 7.5 * text.length + 14, y = tally ? s.y + s.height / 2 - 6 : Math.max(0, s.y - s.height / 2 - 17);
-  const x = tally ? Math.max(0, s.x - s.width / 2 + 12 - width) : Math.min(s.x + s.width / 2 - 16, g.width - width);
-  const said = `${label} in ${visible(state)}`;
-  return svg(tally ? 'a.tally' : 'a.badge', { href, 'data-key': tally ? ` ${state}` : state, 'aria-label': said }, svg('title', null, said),
-    svg('rect', { x, y, width, height: 18, rx: 9 }), svg('text', { x: x + width / 2, y: y + 9 }, text));
+const area = (a, b) => Math.max(0, Math.min(a.x + a.width, b.x + b.width) - Math.max(a.x, b.x)) * Math.max(0, Math.min(a.y + a.height, b.y + b.height) - Math.max(a.y, b.y));
+const around = (x, y, width, height) => ({ x: x - width / 2, y: y - height / 2, width, height });
+const pill = 18, margin = 56; // the height of a badge, and the room for one at the left of a picture
+
+// placeOf returns the place at the edge of a state that covers least of what is taken. A tally prefers the lower left corner.
+function placeOf(g, s, text, tally, taken) {
+  const width = 7.5 * text.length + 14, { x: left, y: top } = around(s.x, s.y, s.width, s.height), right = left + s.width, bottom = top + s.height;
+  const xs = [left + 12 - width, right - 12, s.x - width / 2, left, right - width], ys = [top - pill + 5, bottom - 6];
+  const places = [...(tally ? ys.reverse() : ys).flatMap(y => xs.map(x => [x, y])), [left - width + 4, s.y - pill / 2], [right - 4, s.y - pill / 2]].map(([x, y]) => {
+    const place = { x: Math.max(-margin, Math.min(x, g.width - width)), y: Math.max(0, y), width, height: pill };
+    return { ...place, text, covers: taken.reduce((sum, other) => sum + (other.state === s ? 0 : area(place, other)), 0) };
+  });
+  return places.reduce((best, p) => p.covers < best.covers ? p : best);
 }
 
-// drawn makes the elements of an answer of the server. here is the name of a state to point out.
-function drawn(g, here) {
+// badge draws a text or a tally at a state, and adds its place to those that are taken. Without room for its words, it has only their number.
+function badge(g, { state, text, label = text, href, tally }, taken) {
+  const s = g.states.find(one => one.name === state);
+  if (!s) return null;
+  let at = placeOf(g, s, text, tally, taken);
+  if (at.covers && !tally) at = placeOf(g, s, text.replace(/ ?overdue$/, '!'), tally, taken);
+  taken.push(at);
+  const said = `${label} in ${visible(state)}`;
+  return svg(tally ? 'a.tally' : 'a.badge', { href, 'data-key': tally ? ` ${state}` : state, 'aria-label': said }, svg('title', null, said),
+    svg('rect', { x: at.x, y: at.y, width: at.width, height: pill, rx: pill / 2 }), svg('text', { x: at.x + at.width / 2, y: at.y + pill / 2 }, at.text));
+}
+
+// takenBy returns the places of the states of a picture, of its texts, and of the tips of its arrows.
+const takenBy = (g, picture) => [
+  ...g.states.map(s => ({ ...around(s.x, s.y, s.width, s.height), state: s })),
+  ...[...picture.querySelectorAll(':scope > text, .state text')].map(text => around(Number(text.getAttribute('x')), Number(text.getAttribute('y')), 7.6 * text.textContent.length + 2, lineHeight - 3)),
+  ...g.lines.filter(l => l.points.length).map(l => around(l.points.at(-2), l.points.at(-1) - tip / 2, 2, 2)),
+];
+
+// drawn makes the elements of an answer of the server. here is the name of a state to point out, and violated has the names of
+// rules by the id of a step.
+function drawn(g, here, violated) {
+  const rulesOf = (l, a) => violated.get(id(g.states[l.from].name, a.action, g.states[l.to].name)) || [];
+  const markAt = (l, actions) => markOf(l.mark) === 'taken' && actions.some(a => rulesOf(l, a).length) ? 'broken' : markOf(l.mark);
   const counts = [], widths = [];
   const weightOf = l => l.actions.reduce((sum, a) => sum + Number(a.count), 0);
   const most = Math.max(few, ...g.lines.map(weightOf));
   const lines = g.lines.map(l => {
-    const mark = markOf(l.mark);
-    const line = svg(`path.${mark}${l.plain ? '.plain' : ''}`, { d: path(l.points), 'marker-end': `url(#tip-${mark})` });
+    const mark = markAt(l, l.actions);
+    const line = svg(`path.${mark}${l.plain ? '.plain' : ''}`, { d: path(l.points), 'marker-end': `url(#tip-${mark})` },
+      mark === 'broken' ? svg('title', null, `Violated: ${visible([...new Set(l.actions.flatMap(a => rulesOf(l, a)))].join(', '))}`) : null);
     widths.push([line, l]);
     line.style.strokeWidth = thickness(weightOf(l), most);
     return line;
@@ -51,7 +78,8 @@ function drawn(g, here) {
     if (l.plain) return null;
     const mark = markOf(l.mark), rows = [];
     for (const a of l.actions.slice(0, roomForActions)) {
-      if (a.label) rows.push(y => svg('text', { x: l.x, y }, a.label));
+      const broken = markAt(l, [a]) === 'broken';
+      if (a.label) rows.push(y => svg(broken ? 'text.broken' : 'text', { x: l.x, y }, broken ? `! ${a.label}` : a.label));
       rows.push(y => {
         const text = svg(`text.count.${mark}`, { x: l.x, y }, countText(Number(a.count), mark));
         counts.push([text, id(g.states[l.from].name, a.action, g.states[l.to].name), mark]);
@@ -67,16 +95,17 @@ function drawn(g, here) {
       svg('rect', { x: s.x - s.width / 2, y: s.y - s.height / 2, width: s.width, height: s.height, rx: 5 }),
       s.lines.map((line, i) => svg('text', { x: s.x, y: s.y - (s.lines.length - 1) * lineHeight / 2 + i * lineHeight }, line)));
   });
-  const tips = ['taken', 'never', 'violates', 'unknown'].map(mark => svg('marker', {
+  const tips = ['taken', 'never', 'violates', 'unknown', 'broken'].map(mark => svg('marker', {
     id: `tip-${mark}`, viewBox: `0 0 ${tip} ${tip}`, refX: 0.5, refY: tip / 2, markerWidth: tip, markerHeight: tip, markerUnits: 'userSpaceOnUse', orient: 'auto',
   }, svg(`path.tip.${mark}`, { d: `M0 0 ${tip} ${tip / 2} 0 ${tip}Z` })));
   const layer = svg('g');
-  const picture = svg('svg', { viewBox: `0 0 ${g.width} ${g.height}`, role: 'img', 'aria-label': `${g.states.length} states and ${g.shown} steps` },
+  const picture = svg('svg', { viewBox: `${-margin} 0 ${g.width + margin} ${g.height}`, role: 'img', 'aria-label': `${g.states.length} states and ${g.shown} steps` },
     svg('defs', null, tips), lines, boxes, labels, layer);
   // recount shows newer numbers: a map from the id of a step, and the badges.
   const recount = (now, badges) => {
-    update(layer, svg('g', null, badges.map(b => badge(g, b))));
     for (const [text, key, mark] of counts) if (now.has(key)) text.textContent = countText(now.get(key), mark);
+    const taken = badges.length ? takenBy(g, picture) : [];
+    update(layer, svg('g', null, badges.map(b => badge(g, b, taken))));
     const weights = widths.map(([, l]) => l.actions.reduce((sum, a) => sum + (now.get(id(g.states[l.from].name, a.action, g.states[l.to].name)) ?? Number(a.count)), 0));
     const top = Math.max(few, ...weights);
     widths.forEach(([line], i) => { line.style.strokeWidth = thickness(weights[i], top); });
@@ -98,7 +127,7 @@ function ask(key, spec, fields) {
 }
 
 // keyOf names a picture. It changes with the steps, not with their counts.
-export const keyOf = (spec, fields, moves) => JSON.stringify([settings.namespace, spec, fields, moves.map(m => [m.from, m.action, m.to, m.mark])]);
+export const keyOf = (spec, fields, moves) => JSON.stringify([settings.namespace, spec, fields, moves.map(m => [m.from, m.action, m.to, m.mark, m.rules])]);
 
 // graph returns a part of the graph of a model in a frame that scrolls and zooms. moves are all steps with their newest
 // counts; the places stay until there are other steps. fields select the part, said gets the answer.
@@ -141,20 +170,20 @@ export function graph(spec, fields, moves, { tall = false, here = '', said = nul
   };
   ask(key, spec, fields).then(g => {
     if (!frame.isConnected) return; // an earlier frame has adopted the counts
-    const done = drawn(g, here);
+    const done = drawn(g, here, new Map(moves.map(m => [id(m.from, m.action, m.to), m.rules])));
     ({ picture } = done);
     frame.recount = done.recount;
     done.recount(counts, badges);
-    natural = [g.width, g.height];
+    natural = [g.width + margin, g.height];
     box.replaceChildren(picture);
     said?.(g);
     requestAnimationFrame(() => {
       fit();
       const at = g.states.find(s => s.name === here) || g.states[g.lines.find(l => l.mark === 'GRAPH_MARK_VIOLATES')?.from] || g.states.find(s => !s.name) || g.states[0];
-      if (at && natural[0] * scale > box.clientWidth) box.scrollTo(at.x * scale - box.clientWidth / 2, here ? at.y * scale - box.clientHeight / 2 : 0);
+      if (at && natural[0] * scale > box.clientWidth) box.scrollTo((at.x + margin) * scale - box.clientWidth / 2, here ? at.y * scale - box.clientHeight / 2 : 0);
     });
   }, problem => box.replaceChildren(h('p.quiet', `The graph cannot be drawn: ${problem.message}.`)));
   return frame;
 }
 
-export const legend = () => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), h('span.unknown', '◇ unclear or new'));
+export const legend = () => h('p.legend', null, h('span.taken', 'taken'), h('span.never', 'never taken'), h('span.violates', '✕ forbidden'), h('span.broken', '! a rule of this action is violated'), h('span.unknown', '◇ unclear or new'));

@@ -4,13 +4,13 @@ import { h, name, update } from './dom.js';
 import { api, settings, transition } from './api.js';
 import { clock } from './format.js';
 import { Live } from './live.js';
-import { deviationLink, instanceLink, link, mark, sentence, step, styleOf } from './parts.js';
-import { linkOf, ruleMark, violations, wordOf } from './rules.js';
+import { linkTo, stateOf, titleOf, unsettled } from './deviations.js';
+import { showNamespaces } from './namespaces.js';
+import { instanceLink, link, sentence } from './parts.js';
 import * as overview from './pages/overview.js';
 import * as specifications from './pages/specifications.js';
 import * as specification from './pages/specification.js';
 import * as deviation from './pages/deviation.js';
-import * as rule from './pages/rule.js';
 import * as instances from './pages/instances.js';
 import * as instance from './pages/instance.js';
 import * as cluster from './pages/cluster.js';
@@ -23,12 +23,12 @@ function where() {
   const [path, query] = (location.hash.slice(2) || '').split('?');
   const params = { path: path.split('/').filter(Boolean).map(decodeURIComponent), query: Object.fromEntries(new URLSearchParams(query || '')) };
   const [first, second, third] = params.path;
-  const page = first === 'specifications' ? third === 'deviation' ? deviation : third === 'rule' ? rule : second ? specification : specifications
-    : first === 'instances' ? second ? instance : instances : first === 'cluster' ? cluster : overview;
-  return { page, params, tab: ['specifications', 'instances', 'cluster'].includes(first) ? first : 'overview' };
+  const page = first === 'specifications' ? ['deviation', 'rule'].includes(third) ? deviation : second ? specification : specifications
+    : first === 'deviations' && second ? deviation : first === 'instances' ? second ? instance : instances : first === 'cluster' ? cluster : overview;
+  return { page, params, tab: page !== deviation && ['specifications', 'instances', 'cluster'].includes(first) ? first : 'overview' };
 }
 
-let shown = '', data = null, loading = null, dirty = false, loadedAt = 0;
+let shown = '', data = null, loading = null, dirty = false, loadedAt = 0, followed = settings.namespace;
 
 // Numbers that change although nothing happens.
 const restless = new Set(['clock_offset', 'free_bytes', 'free_inodes', 'applied_index', 'commit_index', 'lag', 'index', 'age_nanos', 'reads', 'examined']);
@@ -46,7 +46,7 @@ function show() {
   const { page, params } = where();
   const next = h('div', null, page.view(data, params));
   update(main, next);
-  const title = typeof page.title === 'function' ? page.title(params) : page.title;
+  const title = typeof page.title === 'function' ? page.title(params, data) : page.title;
   document.title = `${title} · Spex`;
   byId('cluster').textContent = cluster.latest.status?.cluster_name || '';
 }
@@ -65,7 +65,15 @@ async function load() {
   const fresh = address !== shown;
   dirty = urgent = false;
   working = true;
+  showNamespaces(fresh);
+  if (followed !== settings.namespace) {
+    followed = settings.namespace;
+    byId('notice').hidden = true;
+    main.replaceChildren();
+    live.restart();
+  }
   for (const a of document.querySelectorAll('nav a')) a.toggleAttribute('aria-current', a.dataset.page === tab);
+  for (const a of document.querySelectorAll('header a')) a.setAttribute('href', link(!a.dataset.page || a.dataset.page === 'overview' ? [] : [a.dataset.page]));
   const began = Date.now();
   const slow = setTimeout(() => { if (fresh) main.classList.add('loading'); }, 150);
   try {
@@ -90,7 +98,7 @@ async function load() {
     if (fresh) main.replaceChildren();
     if (problem.status === 404 && fresh) {
       shown = address;
-      main.replaceChildren(h('section.empty', null, h('h1', null, 'Not found'), h('p', null, name(sentence(problem.message))), h('p', null, h('a', { href: link([]) }, 'To the overview'))));
+      main.replaceChildren(h('section.empty', null, h('h1', null, 'Not found'), h('p', null, name(sentence(problem.message))), h('p', null, h('a', { href: link([]) }, 'To the deviations'))));
     } else if (problem.status === 401 || problem.status === 403) {
       trouble(problem.status === 401 && !settings.token ? 'This cluster asks who you are.' : name(sentence(problem.message)), ' ', h('button', { type: 'button', onclick: openSettings }, settings.token ? 'Give another token' : 'Give a token'));
     } else if (problem.status === 400) {
@@ -129,7 +137,7 @@ function again(mine) {
 }
 
 const live = new Live(list => {
-  for (const r of list) if (r.finding ? ['broken', 'overdue'].includes(wordOf(r.finding)) : r.conformance && !r.also_deviation && !r.origin?.deviates) notice(r);
+  if (list.some(r => r.kind !== 'REPORT_KIND_INITIALISED')) asking ||= setTimeout(notice, Math.max(0, askedAt + 5000 - Date.now()));
   dirty = true;
 }, state => {
   if (state === 'waiting') dirty = urgent = true; // perhaps the server is lost: ask it
@@ -145,35 +153,28 @@ setInterval(() => {
 }, 500);
 setInterval(() => { if (!document.hidden && live.wanted && Date.now() - loadedAt > pause) dirty = true; }, 1000);
 
-// newDeviation and newViolation return what a notice says about a report, if that is among the first of its kind.
-async function newDeviation(r) {
-  const known = await api.deviations({ spec: r.spec, spec_version: r.spec_version, ...transition('transition', r.transition), limit: 1 }).then(found => found.deviations[0], () => null);
-  if (!known || Number(known.count) > 3 || Date.now() - Date.parse(known.first_time) > 60000) return null;
-  return { href: deviationLink(known), content: [mark(styleOf(known), `New in ${r.spec}: `), step(r.transition)] };
-}
+const noticed = new Set(), opened = Date.now();
+let closing = 0, asking = 0, askedAt = 0;
 
-async function newViolation(r) {
-  const known = await api.deviations({ spec: r.spec, spec_version: r.spec_version, rule: r.finding.rule }).then(found => found.rules[0], () => null);
-  if (!known || !violations(known) || violations(known) > 3) return null;
-  return { href: linkOf(known), content: [ruleMark(wordOf(r.finding)), ': rule ', h('b', null, name(r.finding.rule)), ' of ', name(r.spec)] };
-}
-
-const noticed = new Set();
-let closing = 0, noticedAt = 0;
-async function notice(r) {
-  const key = JSON.stringify([r.spec, r.finding?.rule || r.transition]);
-  if (noticed.has(key) || Date.now() - noticedAt < 2000) return; // a flood of new names must not become one of requests
-  noticedAt = Date.now();
+// notice points to a deviation that is new or back, unless the page shows it. A flood of reports must not become one of requests.
+async function notice() {
+  asking = 0;
+  const { page, params } = where(), namespace = settings.namespace;
+  if (document.hidden || page === overview && Object.keys(params.query).every(key => key === 'ns')) return;
+  askedAt = Date.now();
+  const found = await api.deviations({ only_list: true, states: unsettled, order: 'DEVIATION_ORDER_NEWEST', limit: 20 }).catch(() => null);
+  const keyOf = d => `${namespace} ${d.id} ${d.triage?.time}`, recent = Math.max(opened, Date.now() - 15000);
+  const fresh = (found?.list || []).filter(d => !noticed.has(keyOf(d)) && Date.parse(d.state === 'back' ? d.last_stored_time : d.first_time) > recent);
   if (noticed.size >= 1000) noticed.clear();
-  noticed.add(key);
-  const news = await (r.finding ? newViolation(r) : newDeviation(r));
-  if (!news || location.hash === news.href) return; // the page shows it
+  for (const d of fresh) noticed.add(keyOf(d));
+  const news = fresh.find(d => d.id !== data?.d?.id);
+  if (!news || namespace !== settings.namespace) return;
   const box = byId('notice'), close = () => { box.hidden = true; };
   box.hidden = false;
   clearTimeout(closing);
   closing = setTimeout(close, 30000);
-  box.replaceChildren(...news.content, ' ',
-    h('a', { href: news.href, onclick: close }, 'Look'), h('button.plain', { type: 'button', 'aria-label': 'Close', onclick: close }, '✕'));
+  box.replaceChildren(stateOf(news), ' ', name(news.spec), ': ', titleOf(news), ' ',
+    h('a', { href: linkTo(news), onclick: close }, 'Look'), h('button.plain', { type: 'button', 'aria-label': 'Close', onclick: close }, '✕'));
 }
 
 const dialog = byId('dialog');
@@ -183,18 +184,17 @@ function open(...content) {
 }
 
 function openSettings() {
-  const space = h('input', { value: settings.namespace, required: true, name: 'namespace', spellcheck: 'false' });
   const token = h('input', { type: 'password', value: settings.token, name: 'token', autocomplete: 'off', placeholder: 'only if the cluster asks for one' });
   const theme = h('select', { name: 'theme' }, ['auto', 'light', 'dark'].map(t => h('option', { selected: t === (document.documentElement.dataset.theme || 'auto') }, t)));
   open(h('form', { method: 'dialog', onsubmit: () => {
     settings.token = token.value.trim();
     setTheme(theme.value);
-    const wanted = space.value === settings.namespace ? location.hash : space.value === 'default' ? '#/' : `#/?ns=${encodeURIComponent(space.value)}`;
-    if (wanted === location.hash) load(); else location.hash = wanted;
-    setTimeout(() => live.restart());
-  } }, h('h2', null, 'Settings'), h('label', null, h('span', null, 'Namespace'), space), h('label', null, h('span', null, 'Token'), token),
+    showNamespaces(true);
+    load();
+    live.restart();
+  } }, h('h2', null, 'Settings'), h('label', null, h('span', null, 'Token'), token),
   h('p.quiet', null, 'This tab forgets the token when you close it.'), h('label', null, h('span', null, 'Colours'), theme),
-  h('h2', null, 'Keys'), h('dl.keys', null, [['/', 'find an instance'], ['j, k', 'next and previous row'], ['Enter', 'open the row'], ['g, then o, s, i or c', 'overview, specifications, instances, cluster'], ['Esc', 'close']].map(([k, t]) => h('div', null, h('dt', null, h('kbd', null, k)), h('dd', null, t)))),
+  h('h2', null, 'Keys'), h('dl.keys', null, [['/', 'find an instance'], ['j, k', 'next and previous row'], ['Enter', 'open the row'], ['g, then d, s, i or c', 'deviations, specifications, instances, cluster'], ['Esc', 'close']].map(([k, t]) => h('div', null, h('dt', null, h('kbd', null, k)), h('dd', null, t)))),
   h('button', null, 'Done')));
 }
 
@@ -224,7 +224,7 @@ addEventListener('keydown', e => {
     return;
   }
   const rows = [...main.querySelectorAll('a.main, ul.steps a')].filter(a => a.offsetParent), now = rows.indexOf(document.activeElement);
-  const tab = { o: [], s: ['specifications'], i: ['instances'], c: ['cluster'] }[e.key];
+  const tab = { d: [], o: [], s: ['specifications'], i: ['instances'], c: ['cluster'] }[e.key];
   if (tab && Date.now() - g < 1000) location.hash = link(tab).slice(1);
   else if (e.key === 'g') { g = Date.now(); return; } else if (e.key === '/') { e.preventDefault(); find.select(); find.focus(); } else if (e.key === '?') openSettings();
   else if (e.key === 'Escape') byId('notice').hidden = true;

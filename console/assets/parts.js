@@ -1,9 +1,9 @@
 // Pieces that several pages have.
 
-import { h, svg, name, visible } from './dom.js';
+import { h, name, visible } from './dom.js';
 import { settings } from './api.js';
 import { actionName, signs } from './graph.js';
-import { ago, clock, count, number } from './format.js';
+import { ago, count, moment } from './format.js';
 
 // link returns an address of the console. Empty values are left out.
 export function link(path, query = {}) {
@@ -23,17 +23,11 @@ export const deviationLink = d => link(['specifications', d.spec, 'deviation'], 
 // styleOf returns the class that shows the conformance of a step, a deviation or an instance. What is ok has none.
 const styles = { forbidden: 'violates', unclear: 'unknown', new: 'new', pending: 'pending' };
 export const styleOf = s => styles[s.conformance] || '';
-// worst returns the kind that a page about some deviations has as a whole.
-export const worst = list => !list.length ? '' : list.some(d => d.conformance === 'forbidden') ? 'violates' : 'unknown';
 const words = { violates: 'forbidden', unknown: 'unclear', new: 'new', pending: 'pending' };
-export const meanings = {
-  violates: 'The specification does not allow this', unknown: 'The model is not enough to tell whether this is allowed', new: 'The specification allows this; it was seen for the first time',
+const meanings = {
+  violates: 'The specification does not allow this', unknown: 'Spex cannot tell whether this is allowed', new: 'The specification allows this; it was seen for the first time',
   pending: 'Spex has not judged this step yet',
 };
-
-// overflowed says how many steps are in no listed deviation.
-export const overflowed = list => list.map(o => h('p.violates.overflow', null, name(o.spec), ` version ${o.spec_version} has more kinds of deviations than Spex lists. Not listed: ${count(o.steps, 'step')}, `,
-  `${number(o.forbidden_steps)} forbidden and ${number(o.unclear_steps)} unclear, the last one `, ago(o.last_stored_time), '. Do the names of states or actions carry data, such as an id?'));
 
 // consequences shows the forbidden steps that a deviation led to.
 export const consequences = ({ consequences: c }, most = Infinity) => [`↳ then ${count(c.count, 'forbidden step')}, such as `, c.examples.slice(0, most).map((t, i) => [i ? '; ' : null, step(t)])];
@@ -72,43 +66,31 @@ export const headline = (kind, title, more, aside) => h(`section.headline${kind 
 
 export const empty = (title, ...more) => h('section.empty', null, h('h2', null, title), h('p', null, more));
 
-// bars draws how often something happened between two times.
-export function bars(times, from, to, kind, { width = 130, height = 22, parts = 26 } = {}) {
-  const sums = new Array(parts).fill(0);
-  for (const [t, n] of times) {
-    const i = Math.floor((t - from) / (to - from) * parts);
-    if (i >= 0 && i < parts) sums[i] += n;
+const verbs = {
+  'specification applied': 'applied', 'specification deleted': 'deleted', 'model imported': 'changed the model', 'model sealed': 'sealed the model', 'model learns': 'lets the model learn',
+  'deviations accepted': 'accepted a deviation', 'deviations rejected': 'rejected a deviation', 'migration begun': 'began a migration', 'restore begun': 'began a restore',
+};
+
+// verbOf turns an action such as "instances erased" into what somebody did.
+const verbOf = action => verbs[action] || action.replace(/^(\w+) (\w+ed)$/, '$2 $1');
+
+// detailOf takes the detail of a change apart.
+function detailOf({ action, detail }) {
+  const [, state] = /^deviation marked (\w+)$/.exec(action) || [];
+  if (!state) {
+    const [, version, owner, reason] = /^(version \d+)(?:, \d+ transitions?, for ([^]*?): ([^]*))?$/.exec(detail) || [];
+    return { verb: verbOf(action), owner, reason, rest: owner ? '' : version || detail };
   }
-  const most = Math.max(1, ...sums), w = width / parts;
-  const total = sums.reduce((a, b) => a + b, 0);
-  return svg(`svg.bars.${kind}`, { viewBox: `0 0 ${width} ${height}`, width, height, role: 'img', preserveAspectRatio: 'none', 'aria-label': `${number(total)} times between ${clock(from)} and ${clock(to)}` },
-    svg('path', { d: `M0 ${height - 0.5}H${width}` }),
-    sums.map((n, i) => n ? svg('rect', { x: (i * w + 0.5).toFixed(1), width: Math.max(1, w - 1).toFixed(1), y: (height - 1 - Math.max(2, n / most * (height - 3))).toFixed(1), height: Math.max(2, n / most * (height - 3)).toFixed(1) }) : null));
-}
-
-// A step that was sent late happened before the cluster stored it.
-export const firstOf = d => d.first_event_time || d.first_time;
-export const lastOf = d => d.last_event_time || d.last_time;
-export const late = d => Date.parse(d.first_time) - Date.parse(firstOf(d)) > 60e3;
-
-// going says whether a deviation still happens: its last pause is not much longer than the others were. What happened
-// once is not going on.
-export function going(d) {
-  const last = Date.parse(lastOf(d)), pause = (last - Date.parse(firstOf(d))) / (Number(d.count) - 1);
-  return Number(d.count) > 1 && Date.now() - last < Math.min(30e3 + 3 * pause, 24 * 3600e3);
+  const [, id, others, until, owner, reason] = /^(\w+)([\w ]*)(?:, until (\S+Z))?(?:, for ([^]*?))?(?:: ([^]*))?$/.exec(detail) || [];
+  return { verb: ['marked ', id && !others ? h('a', { href: link(['deviations', id]) }, 'a deviation') : 'deviations'], after: ` as ${state}${until ? ` until ${moment(until)}` : ''}`, owner, reason };
 }
 
 // change is a line about who changed what; see ListChanges. A decision is that of the one who answers for it.
 export const change = (c, where = true) => {
-  const caller = c.principal === 'anonymous' ? '' : c.principal.replace(/^[a-z]+:/, '');
-  const [, version, , owner, reason] = /^(version \d+)(, \d+ transitions?, for ([^]*?): ([^]*))?$/.exec(c.detail) || [];
-  const of = where && c.subject ? [/deviations?$/.test(verbs[c.action]) ? ' of ' : ' ', c.namespace ? h('a', { href: specLink(c.subject) }, name(c.subject)) : name(c.subject)] : null;
-  return h('li', { 'data-key': `${c.time} ${c.action} ${c.subject}` }, ago(c.time), h('div', null, h('b', null, name(owner || caller || 'Somebody')), ` ${verbs[c.action] || c.action}`, of,
-    owner ? [': ', h('q', null, name(reason)), caller && caller !== owner ? h('small', null, ` by ${visible(caller)}`) : null] : c.detail ? h('small', null, ' ', name(version || c.detail)) : null));
-};
-const verbs = {
-  'specification applied': 'applied', 'specification deleted': 'deleted', 'model imported': 'changed the model', 'model sealed': 'sealed the model', 'model learns': 'lets the model learn',
-  'deviations accepted': 'accepted a deviation', 'deviations rejected': 'rejected a deviation',
+  const caller = c.principal === 'anonymous' ? '' : c.principal.replace(/^[a-z]+:/, ''), { verb, after, owner, reason, rest } = detailOf(c);
+  const of = where && c.subject ? [c.namespace && !c.action.startsWith('specification') ? ' of ' : ' ', c.namespace ? h('a', { href: specLink(c.subject) }, name(c.subject)) : name(c.subject)] : null;
+  return h('li', { 'data-key': `${c.time} ${c.action} ${c.subject}` }, ago(c.time), h('div', null, h('b', null, name(owner || caller || 'Somebody')), ' ', verb, of, after,
+    reason ? [': ', h('q', null, name(reason))] : null, owner && caller && caller !== owner ? h('small', null, ` by ${visible(caller)}`) : null, rest ? h('small', null, ' ', name(rest)) : null));
 };
 
 // sentence makes a sentence of the message of an error.

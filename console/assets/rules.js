@@ -1,48 +1,22 @@
 // What several pages show of rules and deadlines.
 
-import { h, name } from './dom.js';
+import { h } from './dom.js';
 import { api } from './api.js';
-import { ago, count, number } from './format.js';
-import { instanceLink, link, mark, table } from './parts.js';
+import { link, mark } from './parts.js';
 
 export const ruleLink = (spec, version, rule) => link(['specifications', spec, 'rule'], { version, name: rule });
-export const linkOf = r => ruleLink(r.spec, r.spec_version, r.rule.name);
 
 export const violations = ({ counts: c }) => Math.max(0, Number(c.broken) + Number(c.overdue) - Number(c.withdrawn));
-export const violation = r => r.rule.expect.length ? 'overdue' : 'broken';
-// statusOf returns the worst that a rule has found, or ''.
-export const statusOf = r => violations(r) ? violation(r) : Number(r.counts.unchecked) ? 'unchecked' : '';
 // wordOf returns broken, overdue, unchecked, timeout or withdrawn for a finding.
 export const wordOf = f => f.withdrawn ? 'withdrawn' : f.kind.replace(/^REPORT_KIND_(RULE_)?/, '').toLowerCase();
 
 const looks = {
   broken: ['violates', 'A step did not fulfil the rule'], overdue: ['violates', 'An expected step did not come in time'],
   unchecked: ['unknown', 'The rule could not be checked. That is neither a pass nor a violation'],
-  timeout: ['unknown', 'The instance stayed in a state for too long'], withdrawn: ['withdrawn', 'The step had happened in time, or in a gap of its source'],
+  timeout: ['violates', 'The instance stayed in a state for too long'], withdrawn: ['withdrawn', 'The step had happened in time, or in a gap of its source'],
 };
 export const styleOfWord = word => looks[word]?.[0] || '';
 export const ruleMark = (word, text = word) => word ? mark(styleOfWord(word), text, looks[word]?.[1]) : null;
-
-// summary counts the rules with findings, in up to two phrases. The versions of a rule count as one.
-export const summary = rules => [[rules.filter(violations), 'violated'], [rules.filter(r => statusOf(r) === 'unchecked'), 'not always checked']]
-  .filter(([some]) => some.length).map(([some, words]) => `${count(new Set(some.map(r => JSON.stringify([r.spec, r.rule.name]))).size, 'rule')} ${words}`);
-
-const lastOf = r => violations(r) ? r.counts.last_violation_time : r.counts.last_unchecked_time;
-// withFindings returns the rules that have found something: the violated ones, and the latest, first.
-export const withFindings = rules => rules.filter(statusOf).sort((a, b) => !violations(a) - !violations(b) || Date.parse(lastOf(b)) - Date.parse(lastOf(a)));
-
-export const rulesTable = rules => table([['', 'brief'], ['Rule'], ['Times', 'number.brief'], ['Last', 'brief']], rules.map(r => {
-  const status = statusOf(r), o = r.occurrences.find(one => wordOf(one.finding) === status), unchecked = Number(r.counts.unchecked);
-  return {
-    key: linkOf(r),
-    cells: [
-      ruleMark(status),
-      [h('a.main', { href: linkOf(r) }, h('b', null, name(r.rule.name)), h('span.quiet', null, ' of ', name(r.spec), `, version ${r.spec_version}`)), h('small', null, name(o?.finding.explanation || r.rule.description))],
-      [number(violations(r) || unchecked), violations(r) && unchecked ? h('small', null, `${number(unchecked)} unchecked`) : null],
-      [ago(o?.time || lastOf(r)), o ? h('small', null, h('a', { href: instanceLink(o.instance, o.finding.seq) }, name(o.instance))) : null],
-    ],
-  };
-}));
 
 // selecting returns the expression for the instances of a version with a finding of a rule.
 export const selecting = (version, rule, word) => `spec_version == ${version} && ${JSON.stringify(rule)} in ${word}_rules`;

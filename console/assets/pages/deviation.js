@@ -1,117 +1,132 @@
-// Why a step deviates, which instances took it, and the decision about it.
+// A deviation of any kind: why, how often, in which instances, and the decision about it. An address names it by its id,
+// its step or its rule. A rule has this page also while it holds.
 
 import { h, name } from '../dom.js';
-import { api, mayDecide, transition } from '../api.js';
-import { ago, count, moment, number } from '../format.js';
+import { api, learns, mayDecide, transition } from '../api.js';
+import { many, moves, withRules } from '../charts.js';
+import { decision } from '../decision.js';
+import { course, decided, firstOf, headlineOf, kindOf, lastOf, lookOf, missing, span, stateOf, titleOf, unsettled, upgrade, worstFirst } from '../deviations.js';
+import { ago, moment, number } from '../format.js';
 import { actionName, graph } from '../graph.js';
-import { bars, change, command, consequences, empty, facts, firstOf, going, headline, instanceLink, lastOf, late, mark, meanings, quoted, sentence, specLink, step, styleOf, table } from '../parts.js';
+import { change, command, consequences, facts, headline, instanceLink, link, quoted, specLink, step, styleOf, table } from '../parts.js';
+import { loadOverdue, overdueNote, ruleLink, selecting, violations, wordOf } from '../rules.js';
 
-export const title = ({ query }) => query.from ? `${actionName(query.action)} in ${query.from}` : actionName(query.action);
-const same = (a, b) => a.from === b.from && a.action === b.action && a.to === b.to;
-const kept = 200, listed = 30;
-const minute = 60e3, hour = 60 * minute;
+const listed = 10, minute = 60e3;
 
-export async function load({ path, query }, signal) {
-  const t = { from: query.from || '', action: query.action || '', to: query.to || '' };
-  const [found, caller, changes] = await Promise.all([
-    api.deviations({ spec: path[1], spec_version: query.version, ...transition('transition', t), occurrences: kept, limit: 100 }, signal),
-    api.caller(signal).catch(() => null), api.changes({ subject: path[1], limit: 50 }, signal).catch(() => ({ changes: [] })),
+// named returns the fields of a request for what an address names.
+function named({ path, query }) {
+  if (path[0] === 'deviations') return { ids: path[1] };
+  return { spec: path[1], ...(path[2] === 'rule' ? { rule: query.name } : transition('transition', stepOf(query))) };
+}
+const stepOf = query => ({ from: query.from || '', action: query.action || '', to: query.to || '' });
+
+export const title = ({ query }, { d }) => d?.title || query.name || 'Deviation';
+
+// loadRule returns the versions of a rule, the one to show, and for a deadline where instances are overdue.
+async function loadRule(spec, { rules, list }, rule, version, signal) {
+  const versions = rules.filter(r => r.rule.name === rule), r = versions.find(v => v.spec_version === version) || versions.at(-1);
+  if (!r?.rule.expect.length) return { r, versions };
+  const [model, odd, overdue] = await Promise.all([
+    api.model(spec, r.spec_version, signal).catch(() => null), api.deviations({ spec, spec_version: r.spec_version, limit: 200 }, signal),
+    loadOverdue(spec, selecting(r.spec_version, rule, 'overdue'), signal),
   ]);
-  const d = found.deviations.sort((a, b) => Number(b.spec_version) - Number(a.spec_version))[0];
-  return { t, d, caller, may: mayDecide(caller, path[1]), changes: changes.changes, failures: found.failures, version: query.version || d?.spec_version || '' };
+  return { r, versions, all: model && withRules(moves(model, odd.deviations), [r], list.filter(d => unsettled.includes(d.state))), overdue };
 }
 
-const owner = { get: () => localStorage.getItem('spex-owner') || '', set: v => localStorage.setItem('spex-owner', v) };
-
-function decision(spec, version, d, caller) {
-  const answer = h('div.answer', { role: 'status', 'data-own': 'answer' });
-  const say = (kind, ...text) => answer.replaceChildren(h(`div.${kind}`, null, text));
-  const field = (label, control) => h('label', null, h('span', null, label), control);
-  const reason = h('textarea', { rows: 2, maxlength: 1000, required: true, name: 'reason' });
-  const who = h('input', { required: true, maxlength: 250, autocomplete: 'name', name: 'owner', value: owner.get() || (caller && !caller.open ? caller.principal.replace(/^[a-z]+:/, '') : '') });
-  const until = h('input', { type: 'date', name: 'until' });
-  const decide = async (accept, force) => {
-    if (!form.reportValidity()) return;
-    owner.set(who.value);
-    const body = { spec_version: version, transitions: [d.transition], owner: who.value, reason: reason.value };
-    if (accept && until.value) body.expires_at = new Date(`${until.value}T23:59:59`).toISOString();
-    if (force) body.force = true;
-    try {
-      const result = await (accept ? api.accept(spec, body) : api.reject(spec, body));
-      say('done', accept ? `Accepted. ${result.after?.equivalent ? 'The model still allows the same as the specification.' : 'The model allows more than the specification.'}` : 'Rejected. It counts as reviewed. Spex still reports instances that take this step.');
-      reason.value = '';
-      dispatchEvent(new Event('spex:again'));
-    } catch (problem) {
-      const hard = accept && !force && ['MODEL_NOT_EQUIVALENT', 'NOT_EQUIVALENT', 'FAILED_PRECONDITION'].some(r => problem.reason.includes(r));
-      say('violates', h('b', null, accept ? 'Not accepted. ' : 'Not rejected. '), name(sentence(problem.message)),
-        hard || accept && !force && problem.status === 400 ? h('p', null, 'Mostly it is better to change the specification, or to reject the step. ', h('button', { type: 'button', onclick: () => decide(true, true) }, 'Accept all the same')) : null);
-    }
-  };
-  const preview = async e => {
-    e.preventDefault();
-    say('note', 'Comparing…');
-    try {
-      const r = await api.accept(spec, { spec_version: version, transitions: [d.transition], dry_run: true });
-      say(r.refusal ? 'violates' : 'note', h('p', null, r.after?.equivalent ? 'With this step, the model still allows the same as the specification.' : r.refusal ? name(sentence(r.refusal)) : 'The model would still lack parts of the specification.'),
-        h('p', null, `${count(r.steps, 'step')} deviated in this way so far. They keep their verdicts.`),
-        Number(r.instances) ? h('p', null, `${count(r.instances, 'instance')} in “`, name(d.transition.from), '” now: the next steps of these are judged with the change.') : null);
-    } catch (problem) {
-      say('violates', name(sentence(problem.message)));
-    }
-  };
-  const form = h('form.decision', { 'data-own': JSON.stringify([spec, version, d.transition]), // of another deviation, it is another form
-     onsubmit: e => e.preventDefault() }, h('h2', null, 'Is this step right?'),
-    field('Why', reason), h('div.pair', null, field('Who decides', who), field('Accept until (optional)', until)),
-    h('div.buttons', null, h('button', { type: 'button', onclick: () => decide(false) }, 'No, it is a bug: reject'), h('button', { type: 'button', onclick: () => decide(true) }, 'Yes: accept it into the model'), h('button.plain', { type: 'button', onclick: preview }, 'What would accepting change?')), answer);
-  return form;
+export async function load(params, signal) {
+  const asked = named(params), first = await api.deviations({ ...worstFirst, ...asked, limit: 1 }, signal);
+  if (!first.summary) return { found: first };
+  const known = asked.ids || asked.rule || params.query.action ? first.list[0] : null;
+  const spec = known?.spec ?? asked.spec, rule = known?.rule || asked.rule, version = params.query.version || known?.spec_version;
+  // The chart begins with the first time, and has at least as many minutes as it has bars.
+  const since = known?.first_time && new Date(Math.min(Date.parse(known.first_time), Date.parse(known.last_stored_time || known.first_time), Date.now() - 23 * minute)).toISOString();
+  const [found, caller, { changes }, learned] = await Promise.all([
+    known || rule ? api.deviations({ spec, rule, ids: known?.id, since, only_list: !rule, occurrences: listed }, signal) : first,
+    api.caller(signal).catch(() => null), spec ? api.changes({ subject: spec, limit: 50 }, signal).catch(() => ({ changes: [] })) : { changes: [] },
+    known?.kind === 'step' && Number(version) && learns(spec, version, signal),
+  ]);
+  const d = known && found.list[0];
+  return { found, d, spec, version, caller, changes, learned, ...(rule ? await loadRule(spec, found, rule, version, signal) : {}) };
 }
 
-// chart shows how often it happened since the first time, as far as the cluster has reports. The cluster counts by the
-// minute for a day, and by the hour before that.
-function chart(d, kind) {
-  const now = Date.now(), size = { width: 640, height: 60, parts: 64 };
-  let from = Math.min(Date.parse(d.first_time), now - minute), to = now, times = d.occurrences.map(o => [Date.parse(o.time), 1]);
-  if (times.length < Number(d.activity.count)) {
-    const first = Date.parse(d.activity.minutes[0]?.time), older = d.activity.hours.filter(f => !(Date.parse(f.time) + hour > first));
-    const unit = older.length ? hour : minute;
-    from -= from % unit;
-    const step = unit * Math.ceil((now - from) / unit / size.parts);
-    size.parts = Math.ceil((now - from) / step);
-    to = from + size.parts * step;
-    times = [...older, ...d.activity.minutes].map(f => [Math.max(from, Date.parse(f.time)), Number(f.count)]);
-  }
-  return h('div.times', null, bars(times, from, to, kind, size), h('p', null, h('span', null, moment(from)), h('span', null, 'now')));
+const names = (list, word) => list.map((a, i) => [i ? ` ${word} ` : null, h('b', null, name(actionName(a)))]);
+const expression = text => h('code', null, name(text.trim().replace(/\s*\n\s*/g, ' ')));
+
+const instances = list => table([['Instance'], ['When', 'brief']], list.slice(0, listed).map(o => ({
+  key: `${o.instance} ${o.seq} ${o.time}`,
+  cells: [[h('a.main', { href: instanceLink(o.instance, o.seq) }, name(o.instance)), h('span.quiet', null, Number(o.seq) ? ` step ${o.seq}` : null),
+    o.explanation ? h('div.quiet', null, name(o.explanation)) : null], ago(o.event_time || o.time)],
+})));
+
+// aboutRule shows what a rule demands and how often it held, its violations, and where it could not be checked.
+function aboutRule({ r, versions, all, overdue }, violated = null) {
+  const { rule, counts: c } = r, deadline = rule.expect.length > 0;
+  const unchecked = r.occurrences.filter(o => wordOf(o.finding) === 'unchecked').map(o => ({ ...o, seq: o.finding.seq, explanation: o.finding.explanation }));
+  return h('section', { 'data-key': 'rule' }, h('h2', null, 'The rule', h('small', null, `in version ${r.spec_version}`)),
+    versions.length > 1 ? h('div.choice', null, versions.map(v => h('a', { href: ruleLink(v.spec, v.spec_version, rule.name), 'aria-current': v === r ? 'true' : null }, `Version ${v.spec_version}`))) : null,
+    rule.description ? h('p', null, name(rule.description.trim().replace(/\s+/g, ' '))) : null,
+    h('p.demand', null,
+      deadline ? ['After ', names(rule.actions, 'or'), ', it expects ', names(rule.expect, 'or'), ' within ', expression(rule.within)] : ['At each ', names(rule.actions, 'or'), ', it requires ', expression(rule.require)],
+      rule.per.length ? [', separately for each ', names(rule.per, 'and')] : null, '.'),
+    facts([['Passed', number(c.passed)], [deadline ? 'Overdue' : 'Broken', number(violations(r))], deadline && ['Withdrawn', number(c.withdrawn)], ['Unchecked', number(c.unchecked)]]),
+    violated,
+    Number(c.unchecked) ? [h('h2', null, 'Not checked', h('small', null, 'the newest first')), unchecked.length ? instances(unchecked) : null,
+      h('p', null, h('a', { href: link(['instances'], { spec: r.spec, where: selecting(r.spec_version, rule.name, 'unchecked') }) }, 'List the instances that were not checked'))] : null,
+    all ? [h('h2', null, 'Where instances are overdue'),
+      graph(r.spec, { spec_version: r.spec_version, view: all.length > many ? 'GRAPH_VIEW_MAIN' : '' }, all, { tall: true, badges: overdue.badges }), overdueNote(overdue)] : null);
 }
 
-export function view({ t, d, caller, may, changes, failures, version }, { path }) {
-  const spec = path[1];
-  const crumbs = h('p.crumbs', null, h('a', { href: specLink(spec) }, name(spec)), ' / deviation');
-  if (!d) {
-    return h('div', null, crumbs, headline('', step(t), failures?.length ? 'Not all shards answer: it is not known whether an instance deviates in this way.' : 'No step is known to deviate in this way. Perhaps it was accepted into the model.'),
-      changes.length ? h('section', null, h('h2', null, 'Who changed what'), h('ul.changes', null, changes.slice(0, 10).map(c => change(c, false)))) : null, command(`spex model history ${quoted(spec)}`));
-  }
-  const kind = styleOf(d), began = Date.parse(d.first_time);
-  const before = changes.filter(c => Date.parse(c.time) <= began + 1000).slice(0, 3), after = changes.filter(c => Date.parse(c.time) > began + 1000).slice(0, 3);
-  const instances = [...new Map([...d.occurrences].reverse().map(o => [o.instance, o])).values()].reverse();
+function changed(d, changes) {
+  const began = Date.parse(d.first_time), late = began - Date.parse(firstOf(d)) > minute, lines = list => h('ul.changes', null, list.slice(0, 3).map(c => change(c, false)));
+  const before = changes.filter(c => Date.parse(c.time) <= began + 1000), after = changes.filter(c => Date.parse(c.time) > began + 1000);
+  return h('section', { 'data-key': 'changes' }, h('h2', null, late ? 'What changed before Spex heard of it' : 'What changed just before'),
+    before.length ? lines(before) : h('p.quiet', null, 'Nobody changed the specification before. Look at what changed in your programs at that time.'),
+    after.length ? [h('h2', null, 'And since then'), lines(after)] : null);
+}
+
+function chart(d, periods) {
+  return h('div.times', null, course(d, periods, { width: 640, height: 60 }), h('p', null, h('span', null, moment(span(periods)[0])), h('span', null, 'now')));
+}
+
+function newest(d) {
+  const list = d.kind === 'step' ? d.occurrences.map(o => ({ ...o, explanation: '' })) : d.occurrences;
+  return h('section.newest', { 'data-key': 'instances' }, h('h2', null, 'Instances', h('small', null, 'the newest first')),
+    list.length ? instances(list) : h('p.quiet', null, 'The cluster has no reports of it.'),
+    h('p', null, h('a', { href: link(['instances'], { spec: d.spec, where: d.where }) },
+      d.kind === 'step' ? `List all instances with a step that is ${d.conformance}` : d.kind === 'timeout' ? 'List the instances that are overdue now' : 'List its instances')));
+}
+
+// absent is the page of something that is not in the list.
+function absent(data, { path, query }) {
+  const { found, r, spec, changes } = data, incomplete = found.failures.length > 0;
+  const words = incomplete ? 'It is not known whether it has happened.'
+    : path[0] === 'deviations' ? 'This namespace has no deviation with this id. Perhaps it was withdrawn or accepted, or its specification was deleted.'
+      : path[2] !== 'rule' ? 'No step is known to deviate in this way. Perhaps it was accepted.'
+        : !r ? 'No instance has used a rule with this name.' : Number(r.counts.unchecked) ? 'It has no deviation, and was not always checked.' : Number(r.counts.passed) ? 'It has held each time.' : 'It has no result yet.';
+  return [headline(incomplete ? 'violates' : Number(r?.counts.unchecked) ? 'unknown' : '', path[0] === 'deviations' ? name(path[1]) : path[2] === 'rule' ? name(query.name || 'Rule') : step(stepOf(query)), words), missing(found),
+    r ? aboutRule(data) : changes.length ? h('section', null, h('h2', null, 'Who changed what'), h('ul.changes', null, changes.slice(0, 10).map(c => change(c, false)))) : null,
+    command(`spex deviations${spec ? ` --spec ${quoted(spec)}` : ''}`)];
+}
+
+export function view(data, params) {
+  const { found, d, r, spec, version, caller, changes, learned } = data;
+  const crumbs = h('p.crumbs', null, h('a', { href: link([]) }, 'Deviations'), spec ? [' / ', h('a', { href: specLink(spec) }, name(spec))] : null, d ? ` / ${d.id}` : null);
+  if (!found.summary) return h('div', null, crumbs, headline('unknown', headlineOf(found)), upgrade());
+  if (!d) return h('div', null, crumbs, absent(data, params));
+  const t = d.transition, at = (time, instance) => time && [time, instance ? [' ', h('a', { href: instanceLink(instance) }, name(instance))] : null];
   return h('div', null, crumbs,
-    headline(kind, step(t), [mark(kind, meanings[kind]),
-      going(d) ? '. It is still going on.' : Number(d.count) > 1 ? ['. The last time was ', ago(lastOf(d)), '.'] : ['. It happened once, ', ago(lastOf(d)), '.']]),
-    h('div.split', null, h('div', null,
-      h('p.explanation', null, name(d.explanation)),
-      d.allowed_actions.length ? h('p.allowed', null, 'Allowed in “', name(t.from), '”: ', d.allowed_actions.map((a, i) => [i ? ', ' : null, h('b', null, name(actionName(a)))])) : null,
-      d.consequences ? h('p.consequences', null, consequences(d)) : null,
-      d.rejection ? h('p', null, h('b', null, name(d.rejection.owner)), ' rejected it ', ago(d.rejection.time), ': ', h('q', null, name(d.rejection.reason)), may ? ' You can still accept it.' : null) : null,
-      facts([['Times', number(d.count)], ['Since', [moment(firstOf(d)), ' ', h('a', { href: instanceLink(d.first_instance) }, 'first instance')]],
-        ['Last', [ago(lastOf(d)), ' ', h('a', { href: instanceLink(d.last_instance) }, 'last instance')]]]),
-      d.activity?.count > 0 && !late(d) ? chart(d, kind) : null,
-      h('h2', null, late(d) ? 'What changed before Spex heard of it' : 'What changed just before'),
-      before.length ? h('ul.changes', null, before.map(c => change(c, false))) : h('p.quiet', null, 'Nobody changed the specification or its model before. Look at what changed in your programs at that time.'),
-      after.length ? [h('h2', null, 'And since then'), h('ul.changes', null, after.map(c => change(c, false)))] : null,
-      h('h2', null, 'Around it'), graph(spec, { spec_version: version, ...transition('around', t) }, [{ ...t, count: Number(d.count), mark: kind }], { here: t.from })),
-    h('aside', null, may ? decision(spec, version, d, caller) : h('p.quiet', null, 'Your token may read, and not decide whether this step is right.'),
-      h('h2', null, 'Instances', h('small', null, 'the newest first')),
-      instances.length ? table([['Instance'], ['When'], ['Step', 'number']], instances.slice(0, listed).map(o => ({ key: o.instance, cells: [h('a.main', { href: instanceLink(o.instance, o.seq) }, name(o.instance)), ago(o.event_time || o.time), o.seq] })))
-        : empty('', 'The cluster no longer keeps its reports. The last one was ', h('a', { href: instanceLink(d.last_instance) }, name(d.last_instance)), '.'),
-      instances.length > listed || instances.length && d.occurrences.length < Number(d.count) ? h('p.quiet', null, 'Older ones are left out.') : null)),
-    command(`spex model deviation ${quoted(spec)} ${quoted(`${t.from} --[${t.action}]-> ${t.to}`)}`));
+    headline(lookOf(d), titleOf(d), [stateOf(d), ` ${kindOf(d)}`, lookOf(d) === 'unknown' ? ', which on_error accepts' : null]), missing(found),
+    h('div.split.detail', { 'data-key': d.id },
+      h('div', null, h('p.explanation', null, name(d.explanation)),
+        d.allowed_actions.length ? h('p.allowed', null, 'Allowed in “', name(t.from), '”: ', d.allowed_actions.map((a, i) => [i ? ', ' : null, h('b', null, name(actionName(a)))])) : null,
+        d.consequences ? h('p.consequences', null, consequences(d)) : null,
+        d.triage ? h('p.decided', null, decided(d)) : null,
+        facts([['Times', number(d.count)], firstOf(d) && ['First', at(moment(firstOf(d)), d.first_instance)], lastOf(d) && ['Last', at(ago(lastOf(d)), d.last_instance)]]),
+        d.course.length ? chart(d, found.periods) : null),
+      h('aside', null, mayDecide(caller, spec) ? decision(d, caller, learned ? version : '') : h('p.quiet', null, 'Your token may read, and not set the state of this deviation.'),
+        d.first_time && spec ? changed(d, changes) : null),
+      h('div', null, r ? aboutRule(data, newest(d)) : newest(d),
+        d.kind === 'step' && Number(version) ? h('section', { 'data-key': 'around' }, h('h2', null, 'Around it'),
+          graph(spec, { spec_version: version, ...transition('around', t) }, [{ ...t, count: Number(d.count), mark: styleOf(d) }], { here: t.from })) : null)),
+    command(`spex deviations ${d.id}`));
 }

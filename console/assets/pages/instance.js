@@ -1,4 +1,4 @@
-// The steps of an instance with their data, how long each took, and where it left its model or violated a rule.
+// The steps of an instance with their data, how long each took, and where it deviated.
 
 import { h, name } from '../dom.js';
 import { api } from '../api.js';
@@ -38,20 +38,24 @@ const finding = (spec, version, f) => h(`div.why.${styleOfWord(wordOf(f))}`, nul
 const expectation = (i, e) => h(e.overdue ? 'p.why' : 'p', null, 'Rule ', toRule(i.spec, i.spec_version, e.rule), e.key.length ? [' (', name(e.key.join(', ')), ')'] : null,
   ` waits for a step after step ${e.seq}, which ${e.overdue ? 'was' : 'is'} due at ${moment(e.deadline)}.`);
 
+// violatedBy returns the rules that a step broke, or whose deadline it opened in vain.
+const violatedBy = s => s.findings.filter(f => ['broken', 'overdue'].includes(wordOf(f))).map(f => f.rule);
+
 function line(spec, version, s, before, longest, here) {
   const kind = styleOf(s), t = timeOf(s), wait = before ? t - timeOf(before) : 0;
   // The explanation of a step repeats those of its findings. If nothing else is left, there is no deviation to review.
   const why = s.findings.reduce((text, f) => text.replace(f.explanation, ''), s.explanation).trim(), deviates = kind && (why || !s.findings.length);
   const consequence = s.origin?.deviates;
   const transition = consequence ? s.origin.transition : { from: s.from_state, action: s.action, to: s.state };
-  return h(`li${kind ? '.' + kind : ''}${here ? '.here' : ''}`, { id: `step-${s.seq}`, 'data-key': s.seq },
+  const look = violatedBy(s).length || s.timed_out ? 'violates' : kind;
+  return h(`li${look ? '.' + look : ''}${here ? '.here' : ''}`, { id: `step-${s.seq}`, 'data-key': s.seq },
     h('span.seq', null, s.seq), h('span.when', { title: new Date(t).toString() }, clock(t), !before || date(t) !== date(timeOf(before)) ? h('small', null, date(t)) : null),
     h('span.wait', { title: 'Time since the step before' }, before ? `+${duration(Math.max(0, wait))}` : '', h('i', { style: { width: `${(100 * Math.max(0, wait) / longest).toFixed(1)}%` } })),
     h('div', null, h('b', null, name(actionOf(s))), s.action === s.state ? null : [' → ', name(s.state)], kindNote(s), dataOf(s),
       deviates ? h(`div.why.${kind}`, null, mark(kind), why ? [': ', name(why)] : null,
         kind === 'pending' ? null : [' ', h('a', { href: deviationLink({ spec, spec_version: version, transition }) }, consequence ? `Review step ${s.origin.seq}` : 'Review')]) : null,
       s.findings.map(f => finding(spec, version, f)),
-      s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.unknown.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null));
+      s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null));
 }
 
 export function view({ instance: i, steps, held, lost, first_kept_seq: first, next_page_token: older }, { path, query }) {
@@ -59,15 +63,18 @@ export function view({ instance: i, steps, held, lost, first_kept_seq: first, ne
   const longest = Math.max(1, ...steps.map((s, n) => n ? timeOf(s) - timeOf(steps[n - 1]) : 0));
   const way = [...Map.groupBy(steps, s => JSON.stringify([s.from_state, s.action, s.state])).values()].map(list => ({
     from: list[0].from_state, action: list[0].action, to: list[0].state, count: list.length, mark: styleOf(list.find(styleOf) || list[0]).replace('pending', ''),
+    rules: [...new Set(list.flatMap(violatedBy))],
   }));
   const rules = word => i[`${word}_rules`].length ? [ruleMark(word), ': ', i[`${word}_rules`].map((rule, n) => [n ? ', ' : null, toRule(i.spec, i.spec_version, rule)]), '. '] : null;
   const badges = i.timed_out || i.expected.some(e => e.overdue) ? [{ state: i.state, text: 'overdue' }] : [];
+  const timedOut = i.timed_out || steps.some(s => s.timed_out), wrong = timedOut || badges.length || i.lost || i.broken_rules.length || i.overdue_rules.length;
   const at = seq => h('a', { href: instanceLink(i.id, seq) }, `step ${seq}`);
   return h('div', null,
     h('p.crumbs', null, h('a', { href: link(['instances']) }, 'Instances'), ' / ', i.spec ? h('a', { href: specLink(i.spec, i.spec_version) }, name(i.spec)) : null),
-    headline(i.overdue_rules.length ? 'violates' : styleOf(i), name(i.id), [
-      styleOf(i) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.timed_out ? 'It has timed out. ' : i.conformance === 'ok' && !i.overdue_rules.length && !i.unchecked_rules.length ? 'Each step of its history is ok. ' : null,
-      ['broken', 'overdue', 'unchecked'].map(rules),
+    headline(wrong ? 'violates' : styleOf(i) || (i.unchecked_rules.length ? 'unknown' : ''), name(i.id), [
+      styleOf(i) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.conformance === 'ok' && !wrong && !i.unchecked_rules.length ? 'Each step of its history is ok. ' : null,
+      timedOut ? [ruleMark('timeout', i.timed_out ? 'overdue' : 'timeout'), i.timed_out ? ': it has timed out. ' : ' at an earlier step. '] : null,
+      ['broken', 'overdue', 'unchecked'].map(rules), i.lost ? [mark('violates', count(i.lost, 'lost step'), 'A held step could not be applied'), '. '] : null,
       'It is in ', h('b', null, name(i.state || 'no state yet')), ', last step ', ago(steps.length ? new Date(timeOf(steps.at(-1))).toISOString() : i.updated_at), '.']),
     !odd && i.run_violation ? h('p.explanation', null, name(i.run_violation.explanation)) : null,
     facts([[i.adopted ? 'Adopted' : 'Began', moment(steps[0]?.seq === '1' ? timeOf(steps[0]) : i.created_at)], ['Took', duration(steps.length ? timeOf(steps.at(-1)) - timeOf(steps[0]) : 0)], ['Steps', i.seq], i.deadline && [i.timed_out ? 'Timed out' : 'Times out', moment(i.deadline)],

@@ -12,18 +12,24 @@ const page = 50, shownStates = 16;
 
 // where returns the expression for the filters of the address.
 function where(q) {
-  return [q.off && 'off_model', q.rules && 'size(broken_rules + overdue_rules) > 0', q.overdue && 'overdue', q.where && `(${q.where})`].filter(Boolean).join(' && ');
+  return [q.off && 'off_model', q.rules && 'size(broken_rules + overdue_rules) > 0', q.overdue && 'overdue', q.where && `(${q.where})`,
+    q.q && `id.contains(${JSON.stringify(q.q)})`].filter(Boolean).join(' && ');
 }
 
 export async function load({ query }, signal) {
   const order = query.by === 'id' ? {} : { order: 'INSTANCE_ORDER_UPDATED', paged: true };
   const fields = {
-    spec: query.spec, state: query.state, id_prefix: query.q, where: where(query), stuck_nanos: query.waits ? 3600e9 : '',
+    spec: query.spec, state: query.state, where: where(query), stuck_nanos: query.waits ? 3600e9 : '',
     page_size: Number(query.to) || page, page_token: query.after, ...order,
   };
   const [found, specs, counts] = await Promise.all([
     api.instances(fields, signal), api.specifications({ page_size: 12, order: 'SPECIFICATION_ORDER_APPLIED' }, signal), loadCounts(query.spec, signal),
   ]);
+  // No index knows the middle of an identifier. One knows its beginning, also where the search has not come yet.
+  if (query.q && !query.after && found.next_page_token && found.instances.length < fields.page_size) {
+    const begun = await api.instances({ ...fields, id_prefix: query.q }, signal), have = new Set(found.instances.map(i => i.id));
+    return { ...found, early: true, instances: [...found.instances, ...begun.instances.filter(i => !have.has(i.id))], specs: specs.specifications, counts };
+  }
   return { ...found, specs: specs.specifications, counts };
 }
 
@@ -47,10 +53,10 @@ function stateFilters(query, counts) {
 }
 
 // further leads to the next page. A search that finds little ends its page before that is full.
-function further({ instances, next_page_token: next, reached_time: reached }, query) {
+function further({ instances, early, next_page_token: next, reached_time: reached }, query) {
   if (!next) return null;
-  const full = instances.length >= (Number(query.to) || page);
-  return h('p.further', null, full ? null : reached ? `Searched back to ${moment(reached)}. ` : 'Not all instances were searched yet. ',
+  const full = !early && instances.length >= (Number(query.to) || page);
+  return h('p.further', null, full ? null : [h('b', null, 'The search stopped early'), reached ? `, back at ${moment(reached)}` : null, ': more instances may match. '],
     h('a', { href: link(['instances'], { ...query, after: next }) }, full ? 'Next page' : 'Search further'));
 }
 
@@ -60,17 +66,18 @@ export function view(data, { query }) {
   const { instances, specs, counts, failures, next_page_token: next } = data, byID = query.by === 'id';
   const flag = (text, key) => filter(query, counts, text, key, '1');
   const expression = h('input', { name: 'where', value: query.where || '', placeholder: 'an expression, for example: seq > 10 && meta["customer"] == "acme"', 'aria-label': 'Filter by an expression', spellcheck: 'false' });
-  const flags = [query.spec && `--spec ${quoted(query.spec)}`, query.state && `--state ${quoted(query.state)}`, query.q && `--prefix ${quoted(query.q)}`, where(query) && `--where ${quoted(where(query))}`, query.waits && '--stuck 1h'].filter(Boolean).join(' ');
+  const flags = [query.spec && `--spec ${quoted(query.spec)}`, query.state && `--state ${quoted(query.state)}`, where(query) && `--where ${quoted(where(query))}`, query.waits && '--stuck 1h'].filter(Boolean).join(' ');
   const other = h('a', { href: link(['instances'], { ...query, by: byID ? '' : 'id', after: '' }) }, byID ? 'Those with the newest steps first' : 'By identifier');
   return h('div', null, headline('', 'Instances', [byID ? 'By identifier. ' : 'Those with the newest steps first. ', other]),
-    h('div.filters', null, specs.map(s => filter(query, null, s.name, 'spec', s.name)), flag('Left the model', 'off'), flag('Violated a rule', 'rules'), flag('Overdue', 'overdue'), flag('Waits for more than an hour', 'waits'),
-      query.q ? filter(query, null, `${query.q}…`, 'q', query.q) : null),
+    h('div.filters', null, specs.map(s => filter(query, null, s.name, 'spec', s.name)), flag('Took a deviating step', 'off'), flag('Violated a rule', 'rules'), flag('Overdue', 'overdue'), flag('Waits for more than an hour', 'waits'),
+      query.q ? filter(query, null, `…${query.q}…`, 'q', query.q) : null),
     stateFilters(query, counts),
     h('form.expression', { onsubmit: e => { e.preventDefault(); location.hash = link(['instances'], { ...query, after: '', where: expression.value }).slice(1); } }, expression, h('button', null, 'Filter')),
     failures?.length ? h('p.violates', null, `${failures.length} shards do not answer: their instances are missing here.`) : null,
     instances.length ? table([['Instance'], ['State'], ['Specification', 'wide'], ['Steps', 'number'], ['Began', 'wide'], ['Last step']], instances.map(i => ({
-      key: i.id, class: styleOf(i) || i.lost || i.overdue_rules.length ? 'odd' : '',
-      cells: [[h('a.main', { href: instanceLink(i.id) }, name(i.id)), styleOf(i) ? h('small', null, mark(styleOf(i))) : null, i.lost ? h('small.violates', null, count(i.lost, 'lost step')) : null, findings(i)],
+      key: i.id, class: styleOf(i) || i.lost || i.timed_out || i.broken_rules.length || i.overdue_rules.length ? 'odd' : '',
+      cells: [[h('a.main', { href: instanceLink(i.id) }, name(i.id)), styleOf(i) ? h('small', null, mark(styleOf(i))) : null, i.lost ? h('small.violates', null, count(i.lost, 'lost step')) : null, findings(i),
+        i.timed_out ? h('small', null, ruleMark('timeout', 'overdue'), ': it has timed out') : null],
         i.state ? name(i.state) : h('i', null, 'waits to begin'), i.spec ? h('a', { href: specLink(i.spec) }, name(i.spec)) : '', i.seq, moment(i.created_at), ago(i.updated_at)],
     }))) : next || query.after ? h('p', null, 'None on this page.') : flags ? empty('No instance matches', 'Remove a filter, or ', h('a', { href: link(['instances']) }, 'show all'), '.')
       : empty('No instance yet', h('code', null, `spex instance init ${specs.length ? quoted(specs[0].name) : 'order'} order-1`), ' begins one.'),

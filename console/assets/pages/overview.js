@@ -1,73 +1,89 @@
-// What deviates, since when, whether it goes on, and who changed what.
+// The list of deviations, the worst first, with what was checked and what was not.
 
 import { h, name } from '../dom.js';
 import { api } from '../api.js';
-import { ago, count, list as listed, moment, number } from '../format.js';
-import { change, command, consequences, deviationLink, empty, firstOf, going, headline, instanceLink, lastOf, link, mark, overflowed, specLink, step, styleOf, table, worst } from '../parts.js';
-import { rulesTable, summary, violations, withFindings } from '../rules.js';
+import { ago, count, moment, number } from '../format.js';
+import { change, command, empty, headline, link, quoted, specLink } from '../parts.js';
+import { blindSpots, headlineOf, kinds, listOf, lookOfAll, missing, unsettled, upgrade, worstFirst } from '../deviations.js';
 import { health, latest } from './cluster.js';
 
-const limit = 60, perSpec = 5, shownRules = 8;
+const page = 50, most = 1000, shownBeside = 8;
+const times = { '1h': 'Last hour', '24h': 'Last 24 hours', '168h': 'Last 7 days', '720h': 'Last 30 days' };
 
-export const title = 'Overview';
+export const title = 'Deviations';
 
-export async function load(_, signal) {
-  latest.ask(signal); // a lost node takes its time: the page does not wait for it
-  const [specs, deviations, changes] = await Promise.all([
-    api.specifications({ page_size: 10, order: 'SPECIFICATION_ORDER_DEVIATIONS' }, signal), api.deviations({ order: 'DEVIATION_ORDER_NEWEST', limit }, signal),
-    api.changes({ limit: 8 }, signal).catch(() => ({ changes: [] })),
-  ]);
-  return { specs, ...deviations, changes: changes.changes };
+// The address has a time as the command has: a number of minutes or hours before now, or a moment.
+function timeOf(text) {
+  const [, n, unit] = /^(\d{1,5})([mh])$/.exec(text) || [];
+  return n ? new Date(Date.now() - n * (unit === 'h' ? 3600e3 : 60e3)).toISOString() : text;
 }
 
-const row = d => ({
-  key: JSON.stringify([d.spec, d.spec_version, d.transition]),
-  cells: [
-    mark(styleOf(d)),
-    [h('a.main', { href: deviationLink(d) }, step(d.transition)), h('small', null, name(d.explanation)), d.consequences ? h('small', null, consequences(d, 1)) : null],
-    number(d.count), moment(firstOf(d)), [ago(lastOf(d)), h('small', null, h('a', { href: instanceLink(d.last_instance) }, name(d.last_instance)))],
-  ],
-});
+const statesOf = ({ state }) => state === 'all' ? [] : state ? [state] : unsettled;
+const limitOf = ({ to }) => Math.min(most, Number(to) || page);
 
-const columns = [['', 'brief'], ['Step'], ['Times', 'number.brief'], ['Since', 'brief.named'], ['Last', 'brief']];
+export async function load({ query }, signal) {
+  latest.ask(signal); // a lost node takes its time: the page does not wait for it
+  const [found, { changes }] = await Promise.all([
+    api.deviations({ ...worstFirst, spec: query.spec, states: statesOf(query), kinds: query.kind, since: timeOf(query.since), until: timeOf(query.until), limit: limitOf(query) }, signal),
+    api.changes({ limit: 6 }, signal).catch(() => ({ changes: [] })),
+  ]);
+  return { ...found, changes };
+}
 
-export function view(data) {
-  const open = data.deviations.filter(d => !d.rejection), rejected = data.deviations.filter(d => d.rejection);
-  const still = open.filter(going).length;
+// choose is a menu for a field of the address.
+function choose(query, key, label, none, options) {
+  const value = query[key] || '', all = { '': none, ...options };
+  if (!Object.hasOwn(all, value)) all[value] = key === 'since' && Date.parse(value) ? `Since ${moment(value)}` : value;
+  const menu = h('select', { name: key, 'aria-label': label, 'data-own': Object.keys(all).join(), onchange: e => { location.hash = link([], { ...query, to: '', [key]: e.target.value }).slice(1); } },
+    Object.entries(all).map(([v, text]) => h('option', { value: v, selected: v === value }, text)));
+  menu.adopt = next => Object.assign(menu, { onchange: next.onchange, value: next.value });
+  return menu;
+}
+
+function filters(query, s) {
+  const state = (value, text, n) => h('a', { href: link([], { ...query, to: '', state: value }), 'aria-current': (query.state || '') === value ? 'true' : null }, text, h('small', null, number(n)));
+  const chosen = (key, ...text) => query[key] ? h('a', { href: link([], { ...query, [key]: '' }), 'aria-current': 'true', title: 'Remove this filter' }, text, ' ✕') : null;
+  return h('div.filters', null,
+    state('', 'Open or back', s.open + s.back), state('back', 'Back', s.back), query.state === 'open' ? state('open', 'Open', s.open) : null,
+    state('known', 'Known', s.known), state('fixed', 'Fixed', s.fixed), state('all', 'All', s.open + s.back + s.known + s.fixed),
+    chosen('spec', name(query.spec)), chosen('until', 'Until ', name(query.until)),
+    h('span.menus', { 'data-key': 'menus' }, choose(query, 'kind', 'Kind', 'All kinds', kinds), choose(query, 'since', 'Time', 'All time', times)));
+}
+
+// some shows the first items of a list, and the others on demand.
+const some = (items, show) => [show(items.slice(0, shownBeside)),
+  items.length > shownBeside ? h('details', null, h('summary', null, `${number(items.length - shownBeside)} more`), show(items.slice(shownBeside))) : null];
+
+const checkedList = all => h('ul.notes', null, all.map(c => h('li', { 'data-key': c.spec }, h('a', { href: specLink(c.spec) }, name(c.spec)), `: ${count(c.steps, 'step')}`,
+  h('small', null, count(c.instances, 'instance'), c.last_step_time ? [', last step ', ago(c.last_step_time)] : null))));
+
+const beside = (found, checked) => h('aside', null,
+  found.blind_spots.length ? h('section', { 'data-key': 'blind' }, h('h2', null, 'Not checked'), some(found.blind_spots, spots => blindSpots(spots))) : null,
+  checked.length ? h('section', { 'data-key': 'checked' }, h('h2', null, 'Checked'), some(checked, checkedList)) : null,
+  found.changes.length ? h('section', { 'data-key': 'changes' }, h('h2', null, 'Who changed what'), h('ul.changes', null, found.changes.map(c => change(c)))) : null);
+
+function rows(found, query) {
+  if (!found.list.length) {
+    return h('p.quiet.none', null, found.failures.length ? 'The shards that answered have none to list here.' : found.summary.nothing_checked ? 'There is nothing to list.' : 'The list has none that match these filters.');
+  }
+  return [listOf(found, query.since ? 'In this time' : query.until ? 'The day before' : 'Last 24 h'),
+    !found.list_truncated ? null : h('p.further', null, `These are the worst ${number(found.list.length)}. `,
+      limitOf(query) < most ? h('a', { href: link([], { ...query, to: Math.min(most, 4 * limitOf(query)) }) }, 'Show more') : 'Choose a kind or a time to see others.')];
+}
+
+export function view(found, { query }) {
   const well = latest.status && health(latest.status);
   const aside = well && h(`a.aside${well.kind ? '.' + well.kind : ''}`, { href: link(['cluster']) }, h('b', null, well.kind ? `✕ ${well.title}` : '✓ Cluster healthy'), h('span', null, well.line));
-  const { specifications: specs, total } = data.specs;
-  if (!specs.length) {
-    return h('div', null, headline('', 'No specification yet', 'Spex compares what your programs do with a specification of what they may do.', aside),
+  const top = [headline(lookOfAll(found), headlineOf(found), null, aside), missing(found)];
+  if (!found.summary) return h('div', null, top, upgrade());
+  const checked = found.checked.filter(c => c.spec);
+  if (!checked.length && !found.list.length && !found.blind_spots.length && !query.spec) {
+    return h('div', null, top,
       empty('Begin with one of these', h('code', null, 'spex spec apply order.yaml'), ' applies a specification that you wrote, and ', h('code', null, 'spex spec discover log.csv'), ' makes one from a log of events.'),
       command('spex spec list'));
   }
-  const bySpec = Map.groupBy(open, d => d.spec);
-  const all = data.truncated ? data.specs.deviations : open.length;
-  const toReview = s => data.truncated ? Number(s.model?.deviations || 0) : bySpec.get(s.name)?.length || 0;
-  const last = open.reduce((a, d) => !a || Date.parse(lastOf(d)) > Date.parse(a) ? lastOf(d) : a, '');
-  const kinds = Map.groupBy(open, d => d.conformance);
-  const rules = withFindings(data.rules), violated = rules.some(violations), ofRules = summary(rules);
-  const missing = data.failures.length;
-  return h('div', null,
-    open.length ? headline(violated ? 'violates' : worst(open), `${count(all, 'deviation')} to review, ${still ? `${still}${data.truncated ? ' or more' : ''} still going on` : 'none going on'}${violated ? `; ${ofRules[0]}` : ''}`,
-      data.truncated ? `In ${count(data.specs.deviating, 'specification')}. These are the newest that violate one.` : [listed([...kinds].map(([word, some]) => `${some.length} ${word}`)), ', the last one ', ago(last), '.'], aside)
-      : rules.length ? headline(violated ? 'violates' : 'unknown', listed(ofRules), data.overflow.length ? null : 'No deviation to review.', aside)
-      : data.overflow.length ? headline('unknown', 'Some deviations are not listed', null, aside) : headline('', 'Nothing deviates', rejected.length ? 'Each deviation is reviewed.' : 'Each step so far is one that its model knows.', aside),
-    overflowed(data.overflow),
-    missing ? h('p.violates', null, `${count(missing, 'shard')} did not answer: deviations of their instances are missing here.`) : null,
-    [...bySpec].map(([spec, list]) => h('section', { 'data-key': spec }, h('h2', null, h('a', { href: specLink(spec) }, name(spec)), data.truncated ? null : h('small', null, count(list.length, 'deviation'))),
-      table(columns, list.slice(0, perSpec).map(row)),
-      list.length > perSpec ? h('p', null, h('a', { href: specLink(spec) }, `${data.truncated ? 'More' : list.length - perSpec + ' more'} in `, name(spec))) : null)),
-    rules.length ? h('section.rules', { 'data-key': ' rules' }, h('h2', null, 'Rules', h('small', null, listed(ofRules))), rulesTable(rules.slice(0, shownRules)),
-      rules.length > shownRules ? h('details', null, h('summary', null, `${rules.length - shownRules} more`), rulesTable(rules.slice(shownRules))) : null) : null,
-    rejected.length ? h('details', { 'data-key': 'rejected' }, h('summary', null, `${count(rejected.length, 'deviation')} reviewed and rejected, ${rejected.filter(going).length} still going on`), table(columns, rejected.map(row))) : null,
-    h('div.columns', { 'data-key': 'columns' },
-      h('section', null, h('h2', null, 'Specifications'), table([['Name'], ['Model'], ['To review', 'number']], specs.map(s => ({
-        key: s.name, cells: [h('a', { href: specLink(s.name) }, name(s.name)), modeOf(s.model), toReview(s) ? number(toReview(s)) : ''],
-      }))), total > specs.length ? h('p', null, h('a', { href: link(['specifications']) }, `All ${number(total)}`)) : null),
-      h('section', null, h('h2', null, 'Who changed what'), data.changes.length ? h('ul.changes', null, data.changes.map(c => change(c))) : h('p.quiet', null, 'Nothing yet.'))),
-    command('spex deviations'));
+  const flags = Object.entries({ spec: query.spec, state: statesOf(query).join(), kind: query.kind, since: query.since, until: query.until }).filter(([, v]) => v).map(([k, v]) => ` --${k} ${quoted(v)}`);
+  return h('div', null, top,
+    h('div.split.list', { 'data-key': 'list' }, h('div', null, filters(query, found.summary), rows(found, query)), beside(found, checked)),
+    command(`spex deviations${flags.join('')}`));
 }
-
-export const modeOf = model => ({ SEALED: 'sealed', LEARNING: 'learning', SEALING: 'being sealed' })[model?.mode.replace('MODEL_MODE_', '')] || 'none';

@@ -1,31 +1,42 @@
 // Where the traffic of a specification goes, what never happened, and what deviates.
 
 import { h, name } from '../dom.js';
-import { api } from '../api.js';
+import { api, learns } from '../api.js';
 import { count, number } from '../format.js';
 import { graph, keyOf, legend } from '../graph.js';
-import { many, moves } from '../charts.js';
-import { change, command, deviationLink, headline, link, mark, overflowed, quoted, step, styleOf, worst } from '../parts.js';
+import { many, moves, withRules } from '../charts.js';
+import { change, command, headline, link, quoted, step } from '../parts.js';
 import { countBadges, countsNote, loadCounts } from '../counts.js';
-import { linkOf, ruleMark, statusOf, summary, violations } from '../rules.js';
-import { modeOf } from './overview.js';
+import { blindSpots, headlineOf, linkTo, lookOfAll, missing, stateOf, titleOf, unsettled, upgrade, worstFirst } from '../deviations.js';
+import { ruleLink, violations } from '../rules.js';
 
 export const title = ({ path }) => path[1];
 const shownDeviations = 200;
 
 export async function load({ path, query }, signal) {
-  const [model, deviations, changes, counts] = await Promise.all([
-    api.model(path[1], query.version, signal), api.deviations({ spec: path[1], spec_version: query.version, limit: shownDeviations, order: 'DEVIATION_ORDER_NEWEST' }, signal),
-    api.changes({ subject: path[1], limit: 20 }, signal).catch(() => ({ changes: [] })), loadCounts(path[1], signal),
+  const spec = path[1], asked = { spec, order: worstFirst.order, limit: shownDeviations };
+  const [model, steps, changes, counts] = await Promise.all([
+    api.model(spec, query.version, signal), api.deviations({ ...asked, spec_version: query.version }, signal),
+    api.changes({ subject: spec, limit: 20 }, signal).catch(() => ({ changes: [] })), loadCounts(spec, signal),
   ]);
-  const own = deviations.deviations.filter(d => d.spec_version === model.info.spec_version);
-  const rules = deviations.rules.filter(r => r.spec_version === model.info.spec_version);
-  return { model, rules, counts, deviations: own, more: deviations.truncated, overflow: deviations.overflow, others: deviations.deviations.length - own.length, changes: changes.changes };
+  // The state of a deviation is about all versions, and a list that is cut may lack those of rules.
+  const [found, ofRules, learned] = await Promise.all([
+    query.version ? api.deviations({ ...asked, only_list: true }, signal) : steps,
+    query.version || steps.list_truncated ? api.deviations({ ...asked, only_list: true, kinds: ['rule_broken', 'rule_overdue'] }, signal) : steps,
+    learns(spec, model.info.spec_version, signal),
+  ]);
+  const own = list => list.filter(one => one.spec_version === model.info.spec_version);
+  return {
+    model, learned, found, counts, changes: changes.changes, rules: own(steps.rules), deviations: own(steps.deviations), violated: (ofRules.list || []).filter(d => unsettled.includes(d.state)),
+  };
 }
+
+const modeOf = info => ({ SEALED: 'sealed', LEARNING: 'learning', SEALING: 'being sealed' })[info.mode.replace('MODEL_MODE_', '')] || 'none';
 
 const item = (href, content, n, sign = null) => h('li', { 'data-key': href + content.textContent }, sign, href ? h('a', { href }, content) : content, h('span', null, n));
 
-const ruleItem = r => item(linkOf(r), h('b', null, name(r.rule.name)), `${number(violations(r) || Number(r.counts.unchecked) || r.counts.passed)} ${statusOf(r) || 'passed'}`, ruleMark(statusOf(r), ''));
+const ruleItem = r => item(ruleLink(r.spec, r.spec_version, r.rule.name), h('b', null, name(r.rule.name)),
+  [[r.counts.passed, 'passed'], [violations(r), r.rule.expect.length ? 'overdue' : 'broken'], [r.counts.unchecked, 'unchecked']].filter(([n], i) => !i || Number(n)).map(([n, word]) => `${number(n)} ${word}`).join(', '));
 
 function listed(heading, items, open, total = items.length) {
   return total === 0 ? null : h('details', { 'data-key': heading, open }, h('summary', null, heading, h('small', null, number(total))), h('ul.steps', null, items.slice(0, 200)),
@@ -38,37 +49,36 @@ const sentence = {
   deviations: g => `The deviations, how instances get there, and what follows most often: ${g.shown} of ${g.total} kinds of steps. Double-click a place to enlarge it.`,
 };
 
-export function view({ model, rules, counts, deviations, more, overflow, others, changes }, { path, query }) {
+export function view({ model, learned, found, rules, violated, counts, deviations, changes }, { path, query }) {
   const spec = path[1], { info } = model;
-  const all = moves(model, deviations);
+  const all = withRules(moves(model, deviations), rules, violated);
   const views = all.length > many;
   const mode = views ? query.view || 'main' : 'all';
   const fields = { spec_version: info.spec_version, view: { main: 'GRAPH_VIEW_MAIN', deviations: 'GRAPH_VIEW_DEVIATIONS' }[mode] };
   const said = h('p.quiet', { 'data-own': keyOf(spec, fields, all) });
   const choice = (key, text) => h('a', { href: link(['specifications', spec], { version: query.version, view: key }), 'aria-current': mode === key ? 'true' : null }, text);
-  const open = deviations.filter(d => !d.rejection).length;
+  const { summary: s, list = [], blind_spots: spots = [] } = found;
   // What a sealed model did not have may have happened since.
   const taken = new Set(deviations.map(d => JSON.stringify(d.transition))), unseen = (model.coverage?.unseen || []).filter(t => !taken.has(JSON.stringify(t)));
   const grade = info.equivalent ? ', and allows the same as the specification' : '';
   return h('div', null, h('p.crumbs', null, h('a', { href: link(['specifications']) }, 'Specifications')),
-    headline(rules.some(violations) ? 'violates' : worst(deviations.filter(d => !d.rejection)), [name(spec), h('small', null, ` version ${info.spec_version}`)],
-      [open ? `${count(more ? info.deviations : open, 'deviation')} to review. ` : 'Nothing to review. ', summary(rules).map(words => `${words}. `), `Its model is ${modeOf(info)}${grade}. `,
+    headline(lookOfAll(found), [name(spec), h('small', null, ` version ${info.spec_version}`)],
+      [headlineOf(found), '. ', learned ? `Its model is ${modeOf(info)}${grade}. ` : null,
         `${number((model.coverage?.total ?? 0) - unseen.length)} of ${number(model.coverage?.total ?? 0)} steps of the specification have happened.`]),
-    model.failures?.length ? h('p.violates', null, `${count(model.failures.length, 'shard')} did not answer: their steps are missing in these numbers.`) : null,
-    overflowed(overflow),
-    model.warnings.length ? h('details.warnings', { 'data-key': 'warnings', open: model.warnings.length <= 3 }, h('summary', null, `${count(model.warnings.length, 'warning')} about its model`),
+    missing(found.failures.length ? found : model), s ? null : upgrade(),
+    model.warnings.length ? h('details.warnings', { 'data-key': 'warnings', open: model.warnings.length <= 3 }, h('summary', null, `${count(model.warnings.length, 'warning')}${learned ? ' about its model' : ''}`),
       model.warnings.map(text => h('p.why.unknown', null, name(text)))) : null,
     h('div.split', null,
       h('div', null, views ? h('div.choice', null, choice('main', 'Main routes'), choice('deviations', 'Deviations'), choice('all', 'Everything')) : null,
-        mode === 'deviations' && !deviations.length ? h('p.quiet', null, 'Nothing deviates.')
+        mode === 'deviations' && !deviations.length ? h('p.quiet', null, 'The graph has no step that deviates.')
           : graph(spec, fields, all, { tall: true, badges: countBadges(counts, spec, info.spec_version), said: g => { if (sentence[mode]) said.textContent = sentence[mode](g); } }), legend(), said, countsNote(counts, spec)),
       h('aside', null,
-        listed('Deviates', deviations.map(d => item(deviationLink(d), h('span', null, step(d.transition), d.rejection ? h('small', null, ' rejected') : null), number(d.count), mark(styleOf(d), ''))), true, more ? Math.max(info.deviations, deviations.length) : deviations.length),
+        listed('Deviations', list.map(d => item(linkTo(d), titleOf(d), number(d.count), stateOf(d))), true, s ? s.back + s.open + s.known + s.fixed : 0),
+        spots.length ? h('details', { 'data-key': 'blind', open: true }, h('summary', null, 'Not checked', h('small', null, number(spots.length))), blindSpots(spots, false)) : null,
         listed('Rules', rules.map(ruleItem), true),
         listed('Never happened', unseen.map(t => item('', step(t), '')), false),
         listed('Happened', all.filter(m => !m.mark).sort((a, b) => b.count - a.count).map(m => item('', step(m), number(m.count))), !deviations.length),
         h('details', { 'data-key': 'changes' }, h('summary', null, 'Who changed what'), changes.length ? h('ul.changes', null, changes.map(c => change(c, false))) : h('p.quiet', null, 'Nothing yet.')),
-        h('p', null, h('a', { href: link(['instances'], { spec }) }, 'Its instances')),
-        others ? h('p.quiet', null, `${count(others, 'deviation')} of other versions: `, h('a', { href: link([]) }, 'overview')) : null)),
-    command(`spex model get ${quoted(spec)}`));
+        h('p', null, h('a', { href: link(['instances'], { spec }) }, 'Its instances'), ' · ', h('a', { href: link([], { spec }) }, 'Its deviations')))),
+    command(learned ? `spex model get ${quoted(spec)}` : `spex deviations --spec ${quoted(spec)}`));
 }

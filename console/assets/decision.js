@@ -1,0 +1,85 @@
+// The form that sets the state of a deviation, and accepts a step into a learned model.
+
+import { h, name } from './dom.js';
+import { api } from './api.js';
+import { count } from './format.js';
+import { sentence } from './parts.js';
+
+const lastOwner = { get: () => localStorage.getItem('spex-owner') || '', set: v => localStorage.setItem('spex-owner', v) };
+const field = (label, control) => h('label', null, h('span', null, label), control);
+const button = (text, onclick, look = '') => h(`button${look}`, { type: 'button', onclick }, text);
+const reload = () => dispatchEvent(new Event('spex:again'));
+
+const effects = { fixed: 'If it happens again, it is back.', known: 'It is still counted, and fails no gate.', open: '' };
+
+// accepting returns the buttons for a step that is right. filled returns the fields of the form, if it is complete.
+function accepting(d, version, filled, say) {
+  const step = { spec_version: version, transitions: [d.transition] };
+  const accept = async force => {
+    const given = filled(true);
+    if (!given) return;
+    try {
+      const result = await api.accept(d.spec, { ...step, owner: given.owner, reason: given.note, expires_at: given.until, force });
+      say('done', `Accepted. ${result.after?.equivalent ? 'The model still allows the same as the specification.' : 'The model allows more than the specification.'}`);
+      reload();
+    } catch (problem) {
+      const hard = !force && (problem.status === 400 || ['NOT_EQUIVALENT', 'FAILED_PRECONDITION'].some(r => problem.reason.includes(r)));
+      say('violates', h('b', null, 'Not accepted. '), name(sentence(problem.message)),
+        hard ? h('p', null, 'Mostly it is better to change the specification, or to fix the program. ', button('Accept all the same', () => accept(true))) : null);
+    }
+  };
+  const preview = async () => {
+    say('note', 'Comparing…');
+    try {
+      const r = await api.accept(d.spec, { ...step, dry_run: true });
+      say(r.refusal ? 'violates' : 'note', h('p', null, r.after?.equivalent ? 'With this step, the model still allows the same as the specification.' : r.refusal ? name(sentence(r.refusal)) : 'The model would still lack parts of the specification.'),
+        h('p', null, `${count(r.steps, 'step')} deviated in this way so far. They keep their verdicts.`),
+        Number(r.instances) ? h('p', null, `${count(r.instances, 'instance')} in “`, name(d.transition.from), '” now: the next steps of these are judged with the change.') : null);
+    } catch (problem) {
+      say('violates', name(sentence(problem.message)));
+    }
+  };
+  return h('div.buttons', null, button('It is right: accept it into the model', () => accept(false)), button('What would accepting change?', preview, '.plain'));
+}
+
+// decision returns the form. acceptInto is the version whose learned model may take the step, or ''.
+export function decision(d, caller, acceptInto) {
+  const answer = h('div.answer', { role: 'status' });
+  let marked = null; // the deviation as the answer tells of it
+  const say = (kind, ...text) => {
+    marked = null;
+    answer.replaceChildren(h(`div.${kind}`, null, text));
+  };
+  const note = h('textarea', { rows: 2, maxlength: 1000, name: 'note' });
+  const owner = h('input', { maxlength: 250, autocomplete: 'name', name: 'owner', value: lastOwner.get() || (caller && !caller.open ? caller.principal.replace(/^[a-z]+:/, '') : '') });
+  const until = h('input', { type: 'date', name: 'until' });
+  const filled = required => {
+    note.required = owner.required = required;
+    if (!form.reportValidity()) return null;
+    lastOwner.set(owner.value);
+    return { owner: owner.value.trim(), note: note.value.trim(), until: until.value ? new Date(`${until.value}T23:59:59`).toISOString() : undefined };
+  };
+  const mark = async state => {
+    const given = filled(state === 'known');
+    if (!given) return;
+    try {
+      const result = await api.mark({ ...given, ids: [d.id], state, until: state === 'known' ? given.until : undefined });
+      say('done', `Marked as ${state}. ${effects[state]}`);
+      [marked] = result.deviations;
+      note.value = until.value = '';
+      reload();
+    } catch (problem) {
+      say('violates', h('b', null, 'Not marked. '), name(sentence(problem.message)));
+    }
+  };
+  const form = h('form.decision', { 'data-key': 'decision', 'data-own': `${d.id} ${acceptInto}`, onsubmit: e => e.preventDefault() }, h('h2', null, 'Set its state'),
+    field('Note', note), h('div.pair', null, field('Owner', owner), field(acceptInto ? 'Known or accepted until' : 'Known until', until)),
+    h('small', null, 'A known deviation needs a note and an owner.'),
+    h('div.buttons', null, button('Mark as fixed', () => mark('fixed')), button('Mark as known', () => mark('known')), button('Mark as open', () => mark('open'))),
+    acceptInto ? accepting(d, acceptInto, filled, say) : null, answer);
+  form.deviation = d;
+  form.adopt = ({ deviation: now }) => { // the answer goes when its state does
+    if (marked && now.state !== marked.state && Date.parse(now.triage?.time) >= Date.parse(marked.triage?.time)) answer.replaceChildren();
+  };
+  return form;
+}

@@ -1,0 +1,82 @@
+// What several pages show of the list of deviations. States, order and headline are those of the server.
+
+import { h, svg, name } from './dom.js';
+import { ago, count, moment, number } from './format.js';
+import { consequences, instanceLink, link, specLink, step, table } from './parts.js';
+
+export const kinds = { step: 'Step', rule_broken: 'Broken rule', rule_overdue: 'Overdue rule', timeout: 'Timeout', lost: 'Lost step', unlisted: 'Further steps' };
+export const unsettled = ['back', 'open'];
+export const worstFirst = { only_list: true, order: 'DEVIATION_ORDER_WORST' };
+
+export const linkTo = d => link(['deviations', d.id]);
+export const titleOf = d => d.kind === 'step' ? step(d.transition) : h('b', null, name(d.title));
+export const kindOf = d => d.kind === 'step' ? `${d.conformance} step` : (kinds[d.kind] || d.kind).toLowerCase();
+
+// A step that was sent late happened before the cluster stored it.
+export const firstOf = d => d.first_event_time || d.first_time;
+export const lastOf = d => d.last_event_time || d.last_time;
+
+// lookOf returns the class of a deviation, and lookOfAll that of a list.
+export const lookOf = d => d.fails ? 'violates' : unsettled.includes(d.state) ? 'unknown' : 'calm';
+export const lookOfAll = ({ summary: s, failures }) => failures.length || s?.failing ? 'violates' : !s || s.gate || s.unchecked_gate || s.open || s.back ? 'unknown' : '';
+
+const meanings = { back: 'It was fixed, and has happened again', open: 'Nobody has fixed it or answers for it', known: 'Somebody answers for it', fixed: 'It has not happened since it was fixed' };
+export const stateOf = d => h(`span.state.${lookOf(d)}`, { 'data-state': d.state, title: meanings[d.state] }, d.state);
+
+export const headlineOf = found => found.summary ? name(found.summary.headline) : 'The list of deviations needs the upgrade';
+export const upgrade = () => h('p.why.unknown', null, 'A server of an earlier release has answered, and it does not have this list. Upgrade all servers. Until then, ',
+  h('code', null, 'spex deviations'), ' of that release shows what it knows.');
+
+export const missing = ({ failures }) => failures.length ? h('p.why.missing', { role: 'alert' }, h('b', null, `${count(failures.length, 'shard')} did not answer.`),
+  ' Deviations may be missing here, counts may be too low, and one that is back may read as fixed. ', h('a', { href: link(['cluster']) }, 'Look at the cluster')) : null;
+
+// span returns when the periods of a response begin and end.
+export function span({ start, length, count: n }) {
+  const from = Date.parse(start);
+  return [from, from + n * parseFloat(length) * 1000];
+}
+
+// course draws how often a deviation happened in each period.
+export function course(d, periods, { width = 96, height = 24 } = {}) {
+  const sums = d.course.map(Number), most = Math.max(1, ...sums), w = width / periods.count, [from, to] = span(periods);
+  const said = `${count(sums.reduce((a, b) => a + b, 0), 'time')} between ${moment(from)} and ${moment(Math.min(to, Date.now()))}`;
+  return svg(`svg.bars.${lookOf(d)}`, { viewBox: `0 0 ${width} ${height}`, width, height, role: 'img', preserveAspectRatio: 'none', 'aria-label': said },
+    svg('path', { d: `M0 ${height - 0.5}H${width}` }),
+    sums.map((n, i) => {
+      const high = Math.max(2, n / most * (height - 3));
+      return n > 0 ? svg('rect', { x: (i * w + 0.5).toFixed(1), width: Math.max(1, w - 1).toFixed(1), y: (height - 1 - high).toFixed(1), height: high.toFixed(1) },
+        svg('title', null, `${count(n, 'time')} from ${moment(from + i * (to - from) / periods.count)} on`)) : null;
+    }));
+}
+
+// decided says in a sentence what was last decided about a deviation.
+export function decided({ triage: t, state }) {
+  if (!t) return null;
+  const again = state === 'back' ? ' It has happened again since.' : null;
+  if (Number(t.by_version)) return [`Version ${t.by_version}, applied `, ago(t.time), ', no longer forbids it.', again];
+  const who = t.owner || (t.principal === 'anonymous' ? '' : t.principal.replace(/^[a-z]+:/, ''));
+  return [h('b', null, name(who || 'Somebody')), ` marked it as ${t.state} `, ago(t.time), t.until ? `, until ${moment(t.until)}` : null,
+    t.note ? [': ', h('q', null, name(t.note))] : null, '.', again];
+}
+
+const row = (d, periods) => ({
+  key: d.id, class: lookOf(d),
+  cells: [
+    stateOf(d),
+    [h('a.main', { href: linkTo(d) }, titleOf(d)), h('small', null, name(d.explanation)), d.consequences ? h('small', null, consequences(d, 1)) : null,
+      d.triage ? h('small.decided', null, decided(d)) : null,
+      h('small', null, d.spec ? [h('a', { href: specLink(d.spec) }, name(d.spec)), ' · '] : null, kindOf(d),
+        firstOf(d) ? ` · since ${moment(firstOf(d))}` : null, ` · ${d.id}`)],
+    course(d, periods), number(d.count),
+    [ago(lastOf(d)), d.last_instance ? h('small', null, h('a', { href: instanceLink(d.last_instance) }, name(d.last_instance))) : null],
+  ],
+});
+
+export const listOf = ({ list, periods }, chartTitle) => h('div.deviations', null,
+  table([['State', 'brief'], ['Deviation'], [chartTitle, 'brief.chart'], ['Times', 'number.brief'], ['Last', 'brief']], list.map(d => row(d, periods))));
+
+// blindSpots lists what was not checked.
+export const blindSpots = (spots, withSpec = true) => h('ul.notes.blind', null, spots.map(b => h('li', null,
+  h('span.mark.unknown', { 'aria-hidden': 'true' }, '◇ '), withSpec && b.spec ? [h('a', { href: specLink(b.spec) }, name(b.spec)), ': '] : null, name(b.text),
+  b.where ? [' ', h('a', { href: link(['instances'], { spec: b.spec, where: b.where }) }, 'Instances')] : null,
+  b.example ? h('small', null, h('a', { href: instanceLink(b.example.instance, b.example.seq) }, name(b.example.instance)), ': ', name(b.example.explanation)) : null)));
