@@ -1,7 +1,6 @@
 // What the pictures and lists of a specification show.
 
 import { styleOf } from './parts.js';
-import { violations } from './rules.js';
 
 const id = t => JSON.stringify([t.from, t.action, t.to]);
 
@@ -22,7 +21,7 @@ export function moves(model, deviations) {
 
 // withRules names at each move that has happened the rules of its action that have a deviation in a list.
 export function withRules(all, rules, list) {
-  const violated = rules.filter(r => violations(r) && list.some(d => d.rule === r.rule.name));
+  const violated = rules.filter(r => list.some(d => d.rule === r.rule.name));
   return all.map(m => ({ ...m, rules: m.count ? violated.filter(r => r.rule.actions.includes(m.action)).map(r => r.rule.name) : [] }));
 }
 

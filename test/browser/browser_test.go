@@ -30,7 +30,8 @@ func startDemo(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(path, "dev", "--demo", "--demo-for", "10m", "--listen", "127.0.0.1:17300", "--http-listen", "127.0.0.1:17380")
+	host, _, _ := strings.Cut(addresses(t, 1)[0], ":") // another run of the tests has another one
+	cmd := exec.Command(path, "dev", "--demo", "--demo-for", "10m", "--listen", host+":17300", "--http-listen", host+":17380")
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +59,7 @@ func startDemo(t *testing.T) string {
 	case <-time.After(3 * time.Minute):
 		t.Fatal("the demo does not show all its bugs")
 	}
-	return "http://127.0.0.1:17380/"
+	return "http://" + host + ":17380/"
 }
 
 // complaints are what a page must not cause: exceptions, refusals of the content policy, and failed requests.
@@ -162,44 +163,51 @@ func TestConsole(t *testing.T) {
 		}
 	}
 
-	do("overview", chromedp.Navigate(address), chromedp.WaitVisible("tr .mark.violates"))
-	see("h1", `3 deviations to review`)
-	see(".headline p", `3 forbidden, the last`)
-	see("main table", `then \d+ forbidden steps?, such as in_review`)
+	do("overview", chromedp.Navigate(address), chromedp.WaitVisible(`//tbody[count(tr) = 5]`), chromedp.WaitVisible(".aside b"))
+	see("h1", `^5 deviations in [\d,]+ steps of \d+ instances`)
+	see(".deviations", `then \d+ forbidden steps?, such as in_review`)
+	see(".deviations", `60 \+ 60 <= 100 is false`)
 	see(".aside b", "Cluster healthy")
-	see("h1", `2 rules violated`)
-	see(".rules", `60 \+ 60 <= 100 is false`)
+
+	// The worst deviation is fixed, as somebody believes. The demo does it again.
+	do("the worst", chromedp.Click("tbody tr a.main"), chromedp.WaitVisible(".decision"))
+	worst, err := chromedp.Run(ctx, chromedp.Evaluate[string]("location.hash.replace('#/deviations/', '')"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	do("fixed", chromedp.SendKeys("[name=note]", "release 2.4"), chromedp.SendKeys("[name=owner]", "shop team"), chromedp.Click(`//button[.="Mark as fixed"]`),
+		chromedp.WaitVisible(`//p[@class="decided"][contains(., "shop team marked it as fixed")]`))
+	do("it is back, and stands first", chromedp.Click("nav a[data-page=overview]"), chromedp.WaitVisible(fmt.Sprintf(`tr:first-child[data-key="%s"] [data-state=back]`, worst)))
+	see("h1", `^5 deviations \(1 back\)`)
 	picture("overview")
 
-	do("specification", chromedp.Click("h2 a"), chromedp.WaitVisible(".canvas svg .count.violates"))
+	do("specification", chromedp.Click(`//td//a[.="order"]`), chromedp.WaitVisible(".canvas svg .count.violates"), chromedp.WaitVisible(".badge"))
 	see("h1", `order\s+version 1`)
-	see(".headline p", `3 deviations to review`) // each page counts the same
-	see("ul.steps", `ship`)
+	see(".headline p", `^5 deviations \(1 back\)`) // each page counts the same
+	see(".canvas", `! refund`)
+	holds(t, ctx, "no badge covers a text of the graph", `[...document.querySelectorAll('.badge rect, .tally rect')].map(el => el.getBoundingClientRect()).every(a =>
+		[...document.querySelectorAll('.canvas svg > text')].map(el => el.getBoundingClientRect()).every(b => a.right <= b.left || b.right <= a.left || a.bottom <= b.top + 2 || b.bottom <= a.top + 2))`)
 	picture("specification")
 
 	do("rule", chromedp.Click(`//ul[@class="steps"]//a[contains(., "ship-or-refund")]`), chromedp.WaitVisible(".demand"), chromedp.WaitVisible(".badge"))
 	see(".demand", `After pay, it expects (ship or refund|refund or ship) within 5s`)
 	picture("rule")
-	do("back", chromedp.Click(".crumbs a"), chromedp.WaitVisible("ul.steps"))
+	do("back", chromedp.Click(`//p[@class="crumbs"]/a[.="order"]`), chromedp.WaitVisible("ul.steps"))
 
 	// The mouse alone leads to the reason, an instance, and the decision.
-	do("deviation", chromedp.Click(`//ul[@class="steps"]//a[contains(., "pending") and contains(., "ship")]`), chromedp.WaitVisible(".decision"), chromedp.WaitVisible("aside td a.main"))
+	do("deviation", chromedp.Click(`//ul[@class="steps"]//a[contains(., "pending") and contains(., "ship")]`), chromedp.WaitVisible(".decision"), chromedp.WaitVisible(".newest a.main"))
 	see(".explanation", `allows only "cancel" and "pay"`)
 	see(".allowed", `cancel, pay`)
 	picture("deviation")
-	do("a reason is wanted", chromedp.Click(`//button[contains(., "reject")]`))
-	do("reject", chromedp.SendKeys("[name=reason]", "The shop <b>ships</b> too early"), chromedp.SendKeys("[name=owner]", "shop team"),
-		chromedp.Click(`//button[contains(., "reject")]`), chromedp.WaitVisible(".answer .done"))
-	see(".answer", "Rejected. It counts as reviewed")
-	do("the reason is text", chromedp.WaitVisible(`//q[contains(., "<b>ships</b>")]`))
 
-	do("instance", chromedp.Click("aside td a.main"), chromedp.WaitVisible("ol.run li.violates"))
+	do("instance", chromedp.Click(".newest a.main"), chromedp.WaitVisible("ol.run li.violates"))
 	see("ol.run li.violates", `ship`)
-	do("a broken rule", chromedp.Click("nav a[data-page=overview]"), chromedp.Click(`//tr[contains(., "refunds-covered")]//small/a`), chromedp.WaitVisible("li.here .data"))
+	do("a broken rule", chromedp.Click("nav a[data-page=overview]"), chromedp.Click(`//a[@class="main"][contains(., "refunds-covered")]`), chromedp.Click(".newest a.main"),
+		chromedp.WaitVisible("li.here .data"))
 	see("li.here", `(?s)amount 60.00.*broken refunds-covered`)
 	picture("instance")
 
-	do("instances", chromedp.Click("nav a[data-page=instances]"), chromedp.WaitVisible("table a.main"), chromedp.Click(`//a[contains(., "Left the model")]`),
+	do("instances", chromedp.Click("nav a[data-page=instances]"), chromedp.WaitVisible("table a.main"), chromedp.Click(`//a[contains(., "Took a deviating step")]`),
 		chromedp.WaitVisible(`a[aria-current]`), chromedp.WaitVisible("tr.odd"))
 	picture("instances")
 	do("specifications", chromedp.Click("nav a[data-page=specifications]"), chromedp.WaitVisible(`//h1[contains(., "1 specification")]`), chromedp.WaitVisible("tr.odd a.main"))
@@ -208,24 +216,23 @@ func TestConsole(t *testing.T) {
 	see("h1", "Healthy")
 	picture("cluster")
 
-	do("keys", chromedp.KeyEvent("g"), chromedp.KeyEvent("o"), chromedp.WaitVisible("details summary"))
-	see("h1", `2 deviations to review`)
-	see("details summary", `1 deviation reviewed and rejected`)
+	do("keys", chromedp.KeyEvent("g"), chromedp.KeyEvent("d"), chromedp.WaitVisible(".deviations"))
 
-	do("find", chromedp.SendKeys("#query", "order-\r"), chromedp.WaitVisible("table a.main"))
+	do("find", chromedp.SendKeys("#query", "rder-\r"), chromedp.WaitVisible(`//h1[.="Instances"]`), chromedp.WaitVisible("table a.main"))
 	complaints.ignore = "status of 404" // the browser logs each failed request
 	do("nothing there", chromedp.Navigate("about:blank"), chromedp.Navigate(address+"#/instances/nobody"), chromedp.WaitVisible(".empty"))
 	see(".empty", `Not found`)
 }
 
-// On a phone nothing is wider than the screen.
+// On a phone nothing is wider than the screen. The demo has `model: specification`, so no page speaks of models.
 func TestPhone(t *testing.T) {
 	ctx, _ := openBrowser(t)
 	address := startDemo(t)
 	if err := chromedp.Do(ctx, chromedp.EmulateViewport(390, 844, chromedp.EmulateMobile)); err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range []string{"", "#/specifications", "#/specifications/order", "#/specifications/order/rule?name=ship-or-refund", "#/instances", "#/cluster"} {
+	for _, page := range []string{"", "#/specifications", "#/specifications/order", "#/specifications/order/rule?name=ship-or-refund",
+		"#/specifications/order/deviation?from=pending&action=ship&to=shipped", "#/instances", "#/cluster"} {
 		if err := chromedp.Do(ctx, chromedp.Navigate("about:blank"), chromedp.Navigate(address+page), chromedp.WaitVisible("main h1"), chromedp.Sleep(500*time.Millisecond)); err != nil {
 			t.Fatalf("%s: %v", page, err)
 		}
@@ -236,5 +243,6 @@ func TestPhone(t *testing.T) {
 		if width > 390 {
 			t.Errorf("%s is %v pixels wide", page, width)
 		}
+		holds(t, ctx, page+" speaks of no model", `!/model|seal/i.test(document.body.textContent + [...document.querySelectorAll('[title]')].map(el => el.title))`)
 	}
 }

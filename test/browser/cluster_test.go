@@ -202,14 +202,14 @@ func TestServerIsKilled(t *testing.T) {
 	nodes[1].step(t, "o-1", "steal", "paid")
 	do := actor(t, ctx)
 	do("two shards are too few for three nodes", chromedp.Navigate(nodes[0].console+"#/cluster"), chromedp.WaitVisible(`//section[h2="Too few shards"]//code[.="spex cluster shards 6"]`))
-	do("overview", chromedp.Click("nav a[data-page=overview]"), chromedp.WaitVisible(`//h1[contains(., "1 deviation to review")]`), chromedp.WaitVisible(`//b[contains(., "Cluster healthy")]`))
+	do("overview", chromedp.Click("nav a[data-page=overview]"), chromedp.WaitVisible(`//h1[contains(., "1 deviation in")]`), chromedp.WaitVisible(`//b[contains(., "Cluster healthy")]`))
 
 	nodes[0].kill()
 	do("the page says that its server is lost", chromedp.WaitVisible(`//div[@id="trouble"][contains(., "This server does not answer") and contains(., "You see the state of")]`), chromedp.WaitVisible("main.stale"))
 	// What happens meanwhile is not on this page, and nothing on it claims to be true.
 	nodes[1].begin(t, "order", "o-2")
 	nodes[1].step(t, "o-2", "lose", "paid")
-	do("the same page on another server", chromedp.Click(`//div[@id="trouble"]//a[.="n2"]`), chromedp.WaitVisible(`//h1[contains(., "2 deviations to review")]`),
+	do("the same page on another server", chromedp.Click(`//div[@id="trouble"]//a[.="n2"]`), chromedp.WaitVisible(`//h1[contains(., "2 deviations in")]`),
 		chromedp.WaitVisible(`//a[contains(., "n1 does not answer")]`))
 
 	// A page that nobody leaves goes on when its server is back.
@@ -239,7 +239,7 @@ func TestHostileTexts(t *testing.T) {
 		nodes[0].begin(t, spec, instance)
 		nodes[0].step(t, instance, action, state)
 		pages := map[string]string{
-			"overview": "#/", "specifications": "#/specifications", "instances": "#/instances",
+			"overview": "#/?state=all", "specifications": "#/specifications", "instances": "#/instances",
 			"specification": "#/specifications/" + url.PathEscape(spec), "instance": "#/instances/" + url.PathEscape(instance),
 			"deviation": "#/specifications/" + url.PathEscape(spec) + "/deviation?" + url.Values{"version": {"1"}, "from": {state}, "action": {action}, "to": {state}}.Encode(),
 		}

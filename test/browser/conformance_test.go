@@ -16,7 +16,7 @@ func TestConformance(t *testing.T) {
 		t.Helper()
 		do(page, chromedp.Navigate("about:blank"), chromedp.Navigate(n.console+page))
 		for _, text := range texts {
-			do(text, chromedp.WaitVisible(fmt.Sprintf(`//main[contains(., %q)]`, text)))
+			do(text, chromedp.WaitVisible("//main[contains(., '"+text+"')]"))
 		}
 		complaints.check(t)
 	}
@@ -31,10 +31,12 @@ func TestConformance(t *testing.T) {
 	n.step(t, "o-1", "ship", "sent")
 	shows("#/instances/o-1", "forbidden at step 2", "Review step 2", "is withdrawn")
 	shows("#/instances/o-2", "Timed out")
+	shows("#/instances?overdue=1", "overdue: it has timed out")
 	n.step(t, "o-2", "pay", "declined")
 	shows("#/instances/o-2", "pay → declined", "Timed out")
+	do("a timeout is not ok", chromedp.WaitVisible(".headline.violates"))
 	shows("#/instances", "forbidden", "1 lost step")
-	shows("#/", "1 deviation to review", "then 1 forbidden step", "Jun 2021")
+	shows("#/", `held step "pay" is lost`, `timeout in state "cart"`, "then 1 forbidden step", "Jun 2021")
 	shows("#/specifications/order/deviation?version=1&from=cart&action=pay&to=payd", "payd → ship → sent")
 
 	n.send(t, "namespaces/default/specifications", []byte(`{"name": "loan", "transitions": [{"from": "open", "action": "grant", "to": "granted"}, {"from": "open", "action": "deny", "to": "denied"}]}`))
@@ -51,8 +53,9 @@ func TestConformance(t *testing.T) {
 		}
 		n.send(t, "transitions:batch", map[string]any{"transitions": list})
 	}
-	if calls, err := chromedp.Run(ctx, chromedp.Evaluate[int](`performance.getEntriesByType('resource').filter(r => r.name.includes('spec=flood')).length`)); err != nil || calls == 0 || calls > 120 {
+	if calls, err := chromedp.Run(ctx, chromedp.Evaluate[int](`performance.getEntriesByType('resource').filter(r => r.name.includes('DEVIATION_ORDER_NEWEST')).length`)); err != nil || calls == 0 || calls > 120 {
 		t.Errorf("the open page made %d requests about the flood, %v", calls, err)
 	}
-	shows("#/", "flood version 1 has more kinds of deviations than Spex lists")
+	shows("#/", "These are the worst 50")
+	shows("#/?kind=unlisted", "too many distinct deviations")
 }

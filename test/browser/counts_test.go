@@ -30,7 +30,7 @@ func TestCounts(t *testing.T) {
 	do("its instances", chromedp.WaitVisible(filter("paid", 3)+"[@aria-current]"), rows(3), chromedp.WaitVisible(`//code[contains(., "--spec order --state paid")]`))
 	do("another state", chromedp.Click(filter("cart", 2)), rows(2))
 	n.step(t, "o-3", "ship", "sent")
-	do("a forbidden step", chromedp.WaitVisible(filter("cart", 1)), chromedp.Click(filter("sent", 1)), chromedp.WaitVisible(filter("Left the model", 1)))
+	do("a forbidden step", chromedp.WaitVisible(filter("cart", 1)), chromedp.Click(filter("sent", 1)), chromedp.WaitVisible(filter("Took a deviating step", 1)))
 	do("pages", chromedp.Navigate(n.console+"#/instances?to=3"), rows(3), chromedp.Click(".further a"), rows(2), chromedp.WaitVisible(`//td[contains(., "o-0")]`))
 	complaints.check(t)
 }

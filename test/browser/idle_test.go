@@ -16,7 +16,7 @@ func TestHiddenPageAsksNothing(t *testing.T) {
 	shop(t, nodes[0], "order", "cart", "pay", "paid")
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := chromedp.Do(ctx, chromedp.Navigate(nodes[0].console), chromedp.WaitVisible(`//h1[contains(., "Nothing deviates")]`), chromedp.WaitVisible(`//button[contains(., "live")]`)); err != nil {
+	if err := chromedp.Do(ctx, chromedp.Navigate(nodes[0].console), chromedp.WaitVisible(`//h1[contains(., "Nothing was checked")]`), chromedp.WaitVisible(`//button[contains(., "live")]`)); err != nil {
 		t.Fatal(err)
 	}
 	hide := func(hidden string) {
@@ -43,7 +43,7 @@ func TestHiddenPageAsksNothing(t *testing.T) {
 		t.Errorf("a hidden page sent %d requests", n)
 	}
 	hide("false")
-	if err := chromedp.Do(ctx, chromedp.WaitVisible(`//h1[contains(., "1 deviation to review")]`)); err != nil {
+	if err := chromedp.Do(ctx, chromedp.WaitVisible(`//h1[contains(., "1 deviation in")]`)); err != nil {
 		t.Errorf("the page does not go on: %v", err)
 	}
 	complaints.check(t)
