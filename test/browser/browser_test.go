@@ -202,6 +202,7 @@ func TestConsole(t *testing.T) {
 
 	do("instance", chromedp.Click(".newest a.main"), chromedp.WaitVisible("ol.run li.violates"))
 	see("ol.run li.violates", `ship`)
+	holds(t, ctx, "the instance speaks of no model", `!/model|seal/i.test(document.body.textContent)`)
 	do("a broken rule", chromedp.Click("nav a[data-page=overview]"), chromedp.Click(`//a[@class="main"][contains(., "refunds-covered")]`), chromedp.Click(".newest a.main"),
 		chromedp.WaitVisible("li.here .data"))
 	see("li.here", `(?s)amount 60.00.*broken refunds-covered`)

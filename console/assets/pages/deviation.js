@@ -78,7 +78,8 @@ function aboutRule({ r, versions, all, overdue }, violated = null) {
 
 function changed(d, changes) {
   const began = Date.parse(d.first_time), late = began - Date.parse(firstOf(d)) > minute, lines = list => h('ul.changes', null, list.slice(0, 3).map(c => change(c, false)));
-  const before = changes.filter(c => Date.parse(c.time) <= began + 1000), after = changes.filter(c => Date.parse(c.time) > began + 1000);
+  const marks = c => c.action.startsWith('deviation marked'); // a mark is no cause, and those of other deviations say nothing here
+  const before = changes.filter(c => !marks(c) && Date.parse(c.time) <= began + 1000), after = changes.filter(c => marks(c) ? c.detail.includes(d.id) : !before.includes(c));
   return h('section', { 'data-key': 'changes' }, h('h2', null, late ? 'What changed before Spex heard of it' : 'What changed just before'),
     before.length ? lines(before) : h('p.quiet', null, 'Nobody changed the specification before. Look at what changed in your programs at that time.'),
     after.length ? [h('h2', null, 'And since then'), lines(after)] : null);
