@@ -33,6 +33,12 @@ type fieldValue struct {
 	want  typesv1.Reason
 }
 
+var (
+	deviationIDs = []fieldValue{{"one", []string{"00ff00ff00"}, fine}, {"capitals", []string{"00FF00FF00"}, invalid}, {"short", []string{"00ff"}, invalid},
+		{"too many", slices.Repeat([]string{"00ff00ff00"}, MaxDeviationIDs+1), limit}}
+	moments = []fieldValue{{"some", &timestamppb.Timestamp{Seconds: 2e9}, fine}, {"before 1970", &timestamppb.Timestamp{Seconds: -1}, invalid}, {"far", &timestamppb.Timestamp{Seconds: 2e10}, invalid}}
+)
+
 func text(n int) string { return strings.Repeat("x", n) }
 
 // multi has n bytes of which most belong to characters of two bytes: limits count bytes.
@@ -242,7 +248,17 @@ func apiRules() map[string]requestRules {
 				"consistency": consistencies, "limit": counts(10_000), "unreviewed": nil, "transition": nil, "rule": nil,
 				"spec_version": {{"none", uint64(0), fine}, {"without a specification", uint64(2), invalid}},
 				"occurrences":  {{"none", uint32(0), fine}, {"without a specification", uint32(2), invalid}},
-				"order":        {{"by count", spexv1.DeviationOrder(0), fine}, {"newest", spexv1.DeviationOrder(1), fine}, {"unknown", spexv1.DeviationOrder(2), invalid}}},
+				"order":        {{"by count", spexv1.DeviationOrder(0), fine}, {"newest", spexv1.DeviationOrder(1), fine}, {"worst", spexv1.DeviationOrder(2), fine}, {"unknown", spexv1.DeviationOrder(3), invalid}},
+				"only_list":    nil, "periods": nil, "ids": deviationIDs, "since": moments, "until": moments,
+				"states": {{"known", []string{"back", "open"}, fine}, {"unknown", []string{"open", "closed"}, invalid}},
+				"kinds":  {{"known", []string{"timeout"}, fine}, {"unknown", []string{"rule"}, invalid}}},
+		},
+		"MarkDeviations": {
+			&spexv1.MarkDeviationsRequest{Ids: []string{"0123456789"}, State: "known", Owner: "o", Note: "n"},
+			func(m proto.Message) error { return CheckMark(m.(*spexv1.MarkDeviationsRequest)) },
+			map[string][]fieldValue{"namespace": namespaces, "ids": deviationIDs, "until": moments,
+				"state": {{"fixed", "fixed", fine}, {"back", "back", invalid}, {"empty", "", invalid}},
+				"owner": {{"empty", "", invalid}, {"long", text(MaxOwnerBytes + 1), limit}}, "note": {{"empty", "", invalid}, {"long", text(MaxReasonBytes + 1), limit}}},
 		},
 		"ListDeviations of a specification": {
 			&spexv1.ListDeviationsRequest{Spec: "s"},

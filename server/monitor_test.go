@@ -80,7 +80,7 @@ func TestMonitoringNamesMetrics(t *testing.T) {
 		known[f.GetName()] = true
 	}
 	// These have no value before the first call, step, rule or deviation, or without limits of disk space and memory, TLS, tokens, notifications or backups.
-	for _, late := range []string{"api_requests_total", "api_request_seconds", "deviations", "disk_free_bytes", "disk_total_bytes", "disk_level", "memory_free_bytes", "memory_total_bytes", "memory_level", "clock_offset_seconds",
+	for _, late := range []string{"api_requests_total", "api_request_seconds", "deviations", "deviations_by_state", "deviations_failing", "blind_spots", "disk_free_bytes", "disk_total_bytes", "disk_level", "memory_free_bytes", "memory_total_bytes", "memory_level", "clock_offset_seconds",
 		"certificate_expiry_timestamp_seconds", "notifications_delay_seconds", "backup_last_success_timestamp_seconds", "last_step_timestamp_seconds",
 		"token_expiry_timestamp_seconds", "token_lifetime_seconds", "rule_results_total"} {
 		known["spex_"+late] = true

@@ -42,7 +42,9 @@ func ruleSession(s session) {
 	s.says("deviations -o json", 0, "[]")
 	s.says("instance transition u book --data amount", 2, `--data "amount": write key=value`)
 	s.says("instance transition u book --data amount=60,00", 0, "ok, with 1 unchecked rule", "Write a number like")
-	s.says("deviations --fail-on-deviation", 0, "covered 0 1 0", `"60,00"`, "!settled-soon")
+	s.says("deviations --fail-on-deviation", 0, `"covered" is unchecked for 100 %`, `"60,00"`, `"settled-soon" has decided nothing yet`, "No deviations in 2 steps of 1 instance")
+	s.says("deviations --fail-on-unchecked", 1, "1 rule never ran; 1 rule unchecked for 100 %")
+	s.says("deviations -o json", 0, `"reason": "RULE_UNCHECKED"`, `"last_instance": "u"`)
 	s.says("instance init tab t --meta credit=100", 0)
 	s.says("instance transition t book --data amount=60 --after first", 0, "held")
 	s.says("instance get t", 0, "amount=60")
@@ -51,12 +53,17 @@ func ruleSession(s session) {
 	s.says("instance transition t book --data amount=1 -o json", 1, `"broken_rules": [ "covered" ]`, `"values": [ "111", "1", "100" ]`)
 	s.says("instance get t", 0, "broken covered", "a step for settled-soon by", `amount=50 note="by phone"`, "50 + 60 <= 100 is false")
 	s.says("instance list", 0, "broken: covered", "unchecked: covered")
-	s.says("deviations --fail-on-deviation --since 1h", 1, "covered 3 1 1", "111 + 1", "1 violated rule", "!No deviations")
+	s.says("deviations --fail-on-deviation --since 1h", 1, `rule "covered" is broken`, "open 3 tab", "111 + 1", "1 deviation open or back", "!No deviations")
 	s.says("deviations -o json", 0, `"reason": "RULE_BROKEN"`, `"count": 3`, `"last_instance": "t"`, `"name": "covered"`)
 	s.says("watch --from oldest --kind rule_broken,rule_unchecked --limit 2", 0, "rule_unchecked tab u#2", "rule_broken tab t#3 covered at book", "amount=60")
 	s.says("watch --from oldest --kind rule_broken --limit 1 -o json", 0, `"data":{"amount":"60"}`, `"rule":"covered"`)
-	s.sh.ticks.Add(4 * 3600)
-	s.says("deviations --fail-on-deviation --since 1h", 0, "No deviations")
+	s.says("deviations --fail-on-deviation --since 2026-02-04", 1, "no step came in this time", "!is broken")
+	s.says("deviations mark known 7661f72f60 --owner desk --note 'ticket 7' --until 2027-01-01", 0, "is known")
+	s.says("deviations --fail-on-deviation", 0, "known 3 tab", "for desk: ticket 7", "No open deviations (1 known)")
+	s.says("deviations mark fixed 0000000000 7661f72f60", 3, "has no deviation 0000000000")
+	s.says("deviations mark open 7661f72f60", 0)
+	s.says("deviations --fail-on-deviation", 1)
+	s.says("changes", 0, "deviation marked known", "ticket 7")
 }
 
 func replayRulesSession(s session) {
@@ -76,7 +83,7 @@ open,book,2015-03-02,6,5
 	s.says("instance get never", 0, "overdue settled-soon", `"settle" did not come within`)
 	s.says(replay+"--data amount=net --until 2015-03-05 -o json", 1, `"overdue": 3`)
 	s.says(replay+"--data amount=credit", 3, "{amount=0.3} in the log, and {amount=0.10}")
-	s.says(replay+"--prefix a", 1, "covered 0 0 4", "--data amount=COLUMN", "1 violated rule")
+	s.says(replay+"--prefix a", 1, "covered 0 0 4", "--data amount=COLUMN", "open or back")
 	s.says(replay+"--prefix b --live", 1, "settled-soon 0 1 0", `"blate" is overdue`) // the deadline of "never" counts from now
 	s.says(replay+"--until soon", 2, "--until")
 	for name, settings := range map[string]string{"by-state": "model: specification\ntimeouts: {open: 36h}", "learned": "transition_timeout: 2d"} {
@@ -96,7 +103,7 @@ func logEndSession(s session) {
 	first, rest := "<log><trace>"+event("book", "01"), "</trace><trace>"+event("settle", "09")+"</trace></log>"
 	s.write("log.xes", first+rest)
 	s.says("replay log.xes --spec tab --actions-only --fail-on-deviation", 1, "settled-soon 0 1 0")
-	s.says("deviations --fail-on-deviation", 1, "settled-soon 1 0 0")
+	s.says("deviations --fail-on-deviation", 1, `rule "settled-soon" is overdue`)
 	s.write("log.xes", first+event("settle", "02")+rest)
 	s.says("replay log.xes --spec tab --actions-only --fail-on-deviation", 0, "settled-soon 0 0 0")
 	s.says("deviations --fail-on-deviation", 0, "!settled-soon")

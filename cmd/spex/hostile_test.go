@@ -206,6 +206,8 @@ var hostileCommands = map[string][]string{
 	"spex cluster transfer":     {"1", "n1"},
 	"spex cluster upgrade":      {},
 	"spex deviations":           {},
+	"spex deviations mark":      {"fixed", "0123456789"},
+	"spex namespaces":           {},
 	"spex diff":                 {"FILE", "MODEL"},
 	"spex instance count":       {},
 	"spex instance delete":      {"a"},

@@ -56,10 +56,14 @@ func linesSession(s session) {
 	s.says("ingest m.yaml --dry-run -o json", 0, `{"place":"stdin:3","spec":"job","id":"9007199254740992","kind":"step"`)
 	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 6 (3 taken, 1 began, 1 adopted, 1 unchanged)", "4 ok, 1 forbidden", "place=stdin:6", "e.status is missing")
 	s.says("instance get 9007199254740993", 0, "completed", "cost=9.50", "!forbidden")
-	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 6 (6 already read)", "deviations 0")
+	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 6 (6 already read)", "1 deviation open or back")
 	s.sh.stdin += `{"job":4,"old":"active","status":"completed","cost":11}` + "\n" + `{"job":9007199254740993,"old":"created","status":"active"}`
 	s.says("ingest m.yaml -o json", 0, `"already_read": 6`, `"adopted": 1`, `"deviations": 2`)
 	s.says("instance get 4", 0, "broken cheap")
+	s.sh.stdin = `{"task":1}`
+	s.says("ingest m.yaml --fail-on-deviation", 1, "no record became a step")
+	s.sh.stdin = `{"job":5,"status":"created"}`
+	s.says("ingest m.yaml --fail-on-deviation", 0, "open") // the deviations are those of other runs
 	s.sh.stdin = `{"task":1}`
 	s.says("ingest m.yaml", 0, "the mapping matches nothing", "m.yaml:4: no record has matched has(e.job)")
 	s.writeMapping("stat: e.status")

@@ -228,7 +228,8 @@ func TestReplayPendingVerdicts(t *testing.T) {
 	if r.Pending != 0 || r.DeviationStillEquivalent+r.DeviationNotEquivalent != 6 {
 		t.Errorf("summary %+v", r)
 	}
-	if r := parseReplay(t, sh.mustRun(t, cli.ExitNo, replayArgs(log, "--fail-on-deviation")...)); r.Events != 6 {
+	// The steps are new, which on_error accepts. They are not pending any more.
+	if r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log, "--fail-on-deviation")...)); r.Events != 6 {
 		t.Errorf("summary %+v", r)
 	}
 }

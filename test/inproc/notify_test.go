@@ -107,7 +107,7 @@ func testDeviationReachesTheReceiver(t *testing.T) {
 		t.Errorf("got %+v, and node %d leads", e, c.Leader(0, 0))
 	}
 	if d := e.Data; d.Transition == nil || *d.Transition != (format.Transition{From: "left", Action: "hop", To: "right"}) || d.Count < 1 || d.Instance == "" ||
-		d.Command != "spex deviations --spec walk" || !strings.HasPrefix(d.Link, "http://console.test/#/specifications/walk/deviation?action=hop") {
+		d.Deviation == "" || d.Command != "spex deviations "+d.Deviation || d.Link != "http://console.test/#/deviations/"+d.Deviation {
 		t.Errorf("the message is %+v", d)
 	}
 	time.Sleep(time.Minute)

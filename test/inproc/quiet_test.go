@@ -6,6 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/fsm"
@@ -56,7 +60,7 @@ func testDrillLeavesNothing(t *testing.T) {
 	}
 }
 
-// Neither a message that waits nor an instance that goes on is told after a deletion, even if the name is used again.
+// TestDeletedSpecificationIsQuiet: a deletion drops the messages that wait. What its instances do afterwards is told.
 func TestDeletedSpecificationIsQuiet(t *testing.T) { inBubble(t, testDeletedSpecificationIsQuiet) }
 
 func testDeletedSpecificationIsQuiet(t *testing.T) {
@@ -82,7 +86,7 @@ func testDeletedSpecificationIsQuiet(t *testing.T) {
 	mustInit(t, cl, "walk", "new")
 	step(t, cl, "new", "jump", "right")
 	time.Sleep(15 * time.Second)
-	if events := hook.received(); len(events) != 1 || events[0].Data.Instance != "new" {
+	if events := hook.received(); len(events) != 2 || events[0].Data.Instance != "goes-on" || events[1].Data.Instance != "new" {
 		t.Errorf("the receiver got %+v", events)
 	}
 }
@@ -101,4 +105,31 @@ func testFollowerLearnsHowFarItsLeaderIs(t *testing.T) {
 	if after := follower.LeadersApplied(testContext(t))[1]; before == 0 || after <= before {
 		t.Errorf("the leader is at %d, and after a step at %d", before, after)
 	}
+}
+
+func TestAKnownDeviationIsQuietUntilItsTimeIsOver(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var hook receiver
+		cl := Start(t, Options{Nodes: 1, Shards: 1, Configure: hook.configure}).Client()
+		sealedPingPong(t, cl, "walk")
+		time.Sleep(5 * time.Second)
+		hop := func(id string, told int) {
+			t.Helper()
+			mustInit(t, cl, "walk", id)
+			step(t, cl, id, "hop", "right")
+			time.Sleep(70 * time.Second) // more than the interval of messages
+			if events := hook.received(); len(events) != told {
+				t.Fatalf("after %s, the receiver has %+v", id, events)
+			}
+		}
+		hop("first", 1)
+		known := &spexv1.MarkDeviationsRequest{Ids: []string{hook.received()[0].Data.Deviation}, State: "known", Owner: "o", Note: "n", Until: timestamppb.New(time.Now().Add(time.Minute))}
+		for _, changes := range []bool{true, false} {
+			if resp, err := cl.MarkDeviations(testContext(t), known); err != nil || resp.GetChanged() != changes {
+				t.Fatalf("%v, %v", resp, err)
+			}
+		}
+		hop("while-known", 1)
+		hop("afterwards", 2)
+	})
 }

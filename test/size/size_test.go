@@ -43,15 +43,16 @@ var (
 // questions are what the console asks for its first page.
 var questions = []string{
 	"", "style.css", "main.js", "dom.js", "api.js", "format.js", "live.js", "parts.js", "graph.js", "charts.js", "rules.js", "counts.js",
+	"deviations.js", "decision.js", "namespaces.js",
 	"pages/overview.js", "pages/specifications.js", "pages/specification.js", "pages/deviation.js", "pages/instances.js", "pages/instance.js", "pages/cluster.js",
-	"v1/namespaces/default/specifications?page_size=10&order=SPECIFICATION_ORDER_DEVIATIONS", "v1/namespaces/default/deviations?order=DEVIATION_ORDER_NEWEST&limit=60",
+	"v1/namespaces", "v1/namespaces/default/deviations?only_list=true&order=DEVIATION_ORDER_WORST&limit=50",
 	"v1/namespaces/default/changes?limit=8", "v1/cluster/status",
 }
 
 // others are what the other pages ask.
 var others = []string{
 	"v1/namespaces/default/specifications?page_size=50&order=SPECIFICATION_ORDER_DEVIATIONS",
-	"v1/namespaces/default/models/spec-0500", "v1/namespaces/default/deviations?spec=spec-0500&limit=200&order=DEVIATION_ORDER_NEWEST", "v1/namespaces/default/models/spec-0500/graph",
+	"v1/namespaces/default/models/spec-0500", "v1/namespaces/default/deviations?spec=spec-0500&limit=200&only_list=true&order=DEVIATION_ORDER_WORST", "v1/namespaces/default/models/spec-0500/graph",
 	"v1/namespaces/default/deviations?spec=spec-0500&transition.from=cart&transition.action=odd+3&transition.to=odd&occurrences=50&limit=100",
 	"v1/namespaces/default/instances?order=INSTANCE_ORDER_UPDATED&paged=true&page_size=50", "v1/namespaces/default/instances?order=INSTANCE_ORDER_UPDATED&paged=true&page_size=50&where=off_model&spec=spec-0500",
 	"v1/namespaces/default/instances?order=INSTANCE_ORDER_UPDATED&paged=true&page_size=50&where=off_model", "v1/namespaces/default/instances?order=INSTANCE_ORDER_UPDATED&paged=true&page_size=50&where=off_model+%26%26+seq+%3E+5",

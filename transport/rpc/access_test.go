@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"strings"
@@ -218,6 +219,20 @@ var below = map[typesv1.Role][]string{
 
 // least has the least grant for a role.
 var least = map[typesv1.Role]string{auth.Reader: "reader:shop", auth.Writer: "writer:shop", auth.Owner: "owner:shop", auth.Backup: "backup", auth.Operator: "operator", auth.Admin: "admin"}
+
+func TestCallersSeeOnlyTheirNamespaces(t *testing.T) {
+	h, known := startGuarded(t, &fakeBackend{spec: treeSpec}, guard.On, io.Discard)
+	for grant, want := range map[string]string{"admin": "bank[loan]shop[cart order]", "reader:shop/order": "shop[order]", "backup": ""} {
+		resp, err := spexv1.NewNamespaceServiceClient(h.conn).ListNamespaces(withToken(apiContext(t), known.create(t, time.Time{}, grant)), &spexv1.ListNamespacesRequest{})
+		got := ""
+		for _, n := range resp.GetNamespaces() {
+			got += fmt.Sprintf("%s%v", n.GetName(), n.GetSpecs())
+		}
+		if err != nil || got != want {
+			t.Errorf("%s sees %q, %v; want %q", grant, got, err, want)
+		}
+	}
+}
 
 // TestEveryMethodWantsARole calls every method of the server as callers of all kinds. A method that has no row
 // in guard.Methods fails.

@@ -390,3 +390,13 @@ func (b *fakeBackend) ListChanges(ctx context.Context, r *spexv1.ListChangesRequ
 func failedStep(step *spexv1.TransitionRequest, d *typesv1.ErrorDetail) *spexv1.TransitionResult {
 	return &spexv1.TransitionResult{RequestId: step.GetRequestId(), Outcome: &spexv1.TransitionResult_Error{Error: d}}
 }
+
+func (b *fakeBackend) MarkDeviations(ctx context.Context, r *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
+	return fakeAnswer(b.enter(ctx, "MarkDeviations", r), &spexv1.MarkDeviationsResponse{})
+}
+
+func (b *fakeBackend) ListNamespaces(ctx context.Context, r *spexv1.ListNamespacesRequest) (*spexv1.ListNamespacesResponse, error) {
+	return fakeAnswer(b.enter(ctx, "ListNamespaces", r), &spexv1.ListNamespacesResponse{Namespaces: []*spexv1.NamespaceInfo{
+		{Name: "bank", Specs: []string{"loan"}}, {Name: "shop", Specs: []string{"cart", "order"}},
+	}})
+}

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -8,6 +9,9 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -50,5 +54,37 @@ func TestDrillWatch(t *testing.T) {
 	}
 	if got.Outside.Count != 1 || got.Outside.First[0].At != 9*time.Second {
 		t.Errorf("outside: %+v", got.Outside)
+	}
+}
+
+func TestADrillWatchesEveryKindOfDeviation(t *testing.T) {
+	for number := range typesv1.ReportKind_name {
+		kind := typesv1.ReportKind(number)
+		if k, counted := ledger.KeyOf(&statev1.ReportRecord{Kind: kind}); counted && k.Kind != ledger.Unchecked && !slices.Contains(drillKinds, kind) {
+			t.Errorf("drillKinds lacks %v", kind)
+		}
+	}
+}
+
+func TestWhatFailsADrill(t *testing.T) {
+	list := &standing{lists: map[specName]*spexv1.ListDeviationsResponse{{"shop", "order"}: {
+		Summary: &spexv1.DeviationSummary{}, List: []*spexv1.DeviationInfo{{Id: "open", Fails: true}, {Id: "known"}},
+	}}}
+	for name, c := range map[string]struct {
+		id, kind, spec string
+		fails          bool
+	}{
+		"open":                       {"open", "rule_broken", "order", true},
+		"known":                      {"known", "deviation", "order", false},
+		"withdrawn":                  {"gone", "timeout", "order", false},
+		"a step without room":        {"gone", "deviation", "order", true},
+		"of a deleted specification": {"known", "timeout", "other", true},
+		"from an earlier release":    {"", "timeout", "order", true},
+	} {
+		one := drill.Deviation{Namespace: "shop", Spec: c.spec, ID: c.id, Kind: c.kind}
+		watch := &drillWatch{kinds: map[drill.Deviation]bool{one: true}}
+		if n := watch.failing(&drill.Deviations{ByFault: []drill.Found{{Count: 200, First: []drill.Deviation{one}}}}, list); n > 0 != c.fails {
+			t.Errorf("%s: %d fail", name, n)
+		}
 	}
 }

@@ -76,6 +76,7 @@ var limits = map[string]any{
 	"api.DefaultStateCounts":        api.DefaultStateCounts,
 	"api.MaxStateCounts":            api.MaxStateCounts,
 	"api.DefaultDeviations":         api.DefaultDeviations,
+	"api.MaxDeviationIDs":           api.MaxDeviationIDs,
 	"api.MaxOccurrences":            api.MaxOccurrences,
 	"api.MaxModelEvents":            api.MaxModelEvents,
 	"api.MaxWatchSpecs":             api.MaxWatchSpecs,

@@ -251,7 +251,7 @@ const (
 	// Those that violate the specification first, then by the time of the first occurrence,
 	// the latest first.
 	DeviationOrder_DEVIATION_ORDER_NEWEST DeviationOrder = 1
-	// In `list`: back, open, known, fixed; then those that fail a gate, then the latest first.
+	// In `list`: back, open, known, fixed; then those that fail a gate, then the most frequent.
 	DeviationOrder_DEVIATION_ORDER_WORST DeviationOrder = 2
 )
 

@@ -124,6 +124,10 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 	}
 	return a.WithQuietClient(ctx, max(a.Options.Timeout/3, cli.MinAttempt), func(c *client.Client) error {
 		options.Cluster = c
+		var before view.Standing
+		if o.gates.Deviation {
+			before = view.ReadStanding(ctx, a, c, m.Specs()...)
+		}
 		counts, err := RunPipeline(ctx, a, options, o.metricsListen, true)
 		if err != nil && counts.Records == 0 {
 			return err
@@ -136,7 +140,10 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		})); err != nil {
 			return err
 		}
-		return cmp.Or(summary.check(o.gates), standing.Check(o.gates))
+		if summary.Effects["already_read"] > 0 { // an earlier run has stored a part of this input, so a retry must not pass
+			before = view.Standing{}
+		}
+		return cmp.Or(summary.check(o.gates), standing.Check(o.gates, before.Since()))
 	})
 }
 

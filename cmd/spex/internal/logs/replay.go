@@ -18,6 +18,8 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/triage"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -201,7 +203,17 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	case f.gates.Any() && out.Cases == 0:
 		return cli.AnswerNo("nothing was checked: no event became a step")
 	}
-	return standing.Check(f.gates)
+	return standing.Check(f.gates, func(d *spexv1.DeviationInfo) bool {
+		switch {
+		case r.gone.Load() > 0: // the findings of these cases are not known
+			return true
+		case d.GetRule() != "":
+			return slices.ContainsFunc(out.Rules, func(rule replayRuleJSON) bool { return rule.Name == d.GetRule() && rule.Broken+rule.Overdue > 0 })
+		case d.GetKind() == triage.Timeout:
+			return out.Timeouts > 0
+		}
+		return d.GetKind() != triage.Lost && out.Conformance.deviating()+r.initDeviations.Load() > 0
+	})
 }
 
 func drawReplay(w io.Writer, p cli.Painter, r ReplayJSON, specName string, timed bool) {

@@ -18,14 +18,14 @@ var stateStyles = map[string]cli.Style{triage.Back: cli.Bad, triage.Open: cli.Wa
 // DrawDeviations writes the list, what was not checked, and the line that sums up both.
 func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsResponse, showSpec bool) {
 	if len(resp.GetList()) > 0 {
-		header := []string{"ID", "STATE", "DEVIATION", "COUNT", "SPEC", "LAST TIME"}
+		header := []string{"DEVIATION", "ID", "STATE", "COUNT", "SPEC", "LAST TIME"}
 		if !showSpec {
 			header = slices.Delete(header, 4, 5)
 		}
 		t := cli.NewTable(header...)
 		t.Fit = p.Width
 		for _, d := range resp.GetList() {
-			row := []any{d.GetId(), cli.Cell{Text: d.GetState(), Style: stateStyles[d.GetState()]}, DeviationTitle(d), d.GetCount(), cmp.Or(d.GetSpec(), "-"), showLast(d)}
+			row := []any{DeviationTitle(d), d.GetId(), cli.Cell{Text: d.GetState(), Style: stateStyles[d.GetState()]}, d.GetCount(), cmp.Or(d.GetSpec(), "-"), showLast(d)}
 			if !showSpec {
 				row = slices.Delete(row, 4, 5)
 			}
@@ -39,10 +39,9 @@ func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 		cli.Println(w, "")
 	}
 	if len(resp.GetBlindSpots()) > 0 && !resp.GetSummary().GetNothingChecked() {
-		t := cli.NewTable("NOT CHECKED", "WHAT")
-		t.Fit = p.Width
+		t := cli.NewTable("NOT CHECKED")
 		for _, b := range resp.GetBlindSpots() {
-			t.Row(cmp.Or(b.GetSpec(), "-"), b.GetText())
+			t.Row(strings.TrimPrefix(b.GetSpec()+": ", ": ") + b.GetText())
 			AddNotes(t, b.GetExample().GetExplanation())
 		}
 		t.Write(w, p)

@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -61,15 +64,14 @@ type worstJSON struct {
 	Count uint64 `json:"count"` // how often it has happened
 }
 
-// ReadStanding reads the lists, also after an interrupt. It warns if that fails.
+// ReadStanding reads the lists, also after an interrupt. A gate fails if that does.
 func ReadStanding(ctx context.Context, a *cli.App, c *client.Client, specs ...string) (s Standing) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(a.Options.Timeout, SpecLookup))
 	defer cancel()
 	for _, name := range specs {
-		resp, err := ListDeviations(ctx, a, c, &spexv1.ListDeviationsRequest{Spec: name, Unreviewed: true, Limit: standingRows, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
+		resp, err := ListDeviations(ctx, a, c, &spexv1.ListDeviationsRequest{Spec: name, Unreviewed: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
 		if err != nil {
 			s.err = fmt.Errorf("could not read the deviations of %s: %w", name, err)
-			a.Warnf("%s", a.Describe(s.err))
 			break
 		}
 		s.specs, s.lists = append(s.specs, name), append(s.lists, resp)
@@ -77,11 +79,30 @@ func ReadStanding(ctx context.Context, a *cli.App, c *client.Client, specs ...st
 	return s
 }
 
+func worst(resp *spexv1.ListDeviationsResponse) []*spexv1.DeviationInfo {
+	return resp.GetList()[:min(len(resp.GetList()), standingRows)]
+}
+
+// Since returns a function that reports whether a deviation has happened after this standing was read. Without a list, all have.
+func (s Standing) Since() func(*spexv1.DeviationInfo) bool {
+	seen := map[string]*spexv1.DeviationInfo{}
+	for _, resp := range s.lists {
+		for _, d := range resp.GetList() {
+			seen[d.GetId()] = d
+		}
+	}
+	return func(d *spexv1.DeviationInfo) bool {
+		count, last := triage.Seen(d)
+		countBefore, lastBefore := triage.Seen(seen[d.GetId()])
+		return count > countBefore || last > lastBefore
+	}
+}
+
 // JSON returns the lists that could be read.
 func (s Standing) JSON() []StandingJSON {
 	out := []StandingJSON{}
 	for i, resp := range s.lists {
-		out = append(out, StandingJSON{s.specs[i], VerdictToJSON(resp), cli.MapSlice(resp.GetList(), func(d *spexv1.DeviationInfo) worstJSON {
+		out = append(out, StandingJSON{s.specs[i], VerdictToJSON(resp), cli.MapSlice(worst(resp), func(d *spexv1.DeviationInfo) worstJSON {
 			return worstJSON{d.GetId(), d.GetState(), d.GetTitle(), d.GetCount()}
 		})})
 	}
@@ -92,20 +113,27 @@ func (s Standing) JSON() []StandingJSON {
 func (s Standing) Draw(w io.Writer, p cli.Painter) {
 	for i, resp := range s.lists {
 		cli.Printf(w, "\n%s\n", p.Paint(cli.Header, s.specs[i]+", with all earlier steps:"))
-		DrawDeviations(w, p, resp, false)
-		if resp.GetListTruncated() {
+		DrawDeviations(w, p, &spexv1.ListDeviationsResponse{List: worst(resp), Summary: resp.GetSummary(), Checked: resp.GetChecked(), BlindSpots: resp.GetBlindSpots()}, false)
+		if len(resp.GetList()) > standingRows {
 			cli.Printf(w, "'spex deviations --spec %s' lists all.\n", ShellWord(s.specs[i]))
 		}
 	}
+	if s.err != nil {
+		cli.Printf(w, "\n%s\n", p.Paint(cli.Warn, s.err.Error()))
+	}
 }
 
-// Check returns the error of the first gate that fails. One whose list is missing does. A specification without any step only
-// fails Gates.Deviation if all are so: a source may have nothing for it.
-func (s Standing) Check(g Gates) error {
+// Check returns the error of the first gate that fails. Of the deviations, those count that own accepts: the command has had a part in
+// them. A specification without any step only fails Gates.Deviation if all are so: a source may have nothing for it.
+func (s Standing) Check(g Gates, own func(*spexv1.DeviationInfo) bool) error {
 	var idle error
 	checked := false
 	for i, resp := range s.lists {
-		err := g.Check(resp.GetSummary())
+		gates := g
+		if resp.GetSummary().GetFailing() > 0 && len(resp.GetFailures()) == 0 && !resp.GetListTruncated() && !resp.GetTruncated() {
+			gates.Deviation = g.Deviation && slices.ContainsFunc(resp.GetList(), func(d *spexv1.DeviationInfo) bool { return d.GetFails() && own(d) })
+		}
+		err := gates.Check(resp.GetSummary())
 		if err != nil && len(s.lists) > 1 {
 			err = cli.AnswerNo("%s: %v", s.specs[i], err)
 		}
