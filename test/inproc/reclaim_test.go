@@ -129,13 +129,23 @@ func (c *filledCluster) restart(node int) {
 	c.AwaitReady(node)
 }
 
+// shrinking returns the part of the paths of the files that must shrink. A compaction of Pebble's own may end the shortage before a node
+// has begun. Its logs then keep their usual size.
+func (c *filledCluster) shrinking() string {
+	log := strings.Join(c.log.level("INFO"), "")
+	if before, _, _ := strings.Cut(log, "has given back the space"); strings.Contains(before, "there is room on the disk again") {
+		return "state"
+	}
+	return ""
+}
+
 // awaitEmptied waits until nodes have room, and hold little more than the instances of "kept", and checks that the cluster takes data.
 func (c *filledCluster) awaitEmptied(nodes ...int) {
 	c.t.Helper()
 	for _, n := range nodes {
 		Eventually(c.t, fmt.Sprintf("node %d to give the space back", n), func() bool {
 			time.Sleep(time.Second)
-			return bytesIn(c.dirs[n], "") < loadBytes*3/2 && c.level(n) == typesv1.SpaceLevel_SPACE_LEVEL_OK
+			return bytesIn(c.dirs[n], c.shrinking()) < loadBytes*3/2 && c.level(n) == typesv1.SpaceLevel_SPACE_LEVEL_OK
 		})
 	}
 	time.Sleep(2 * time.Second)
