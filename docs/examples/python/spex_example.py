@@ -55,5 +55,5 @@ with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "order.
     call("POST", "/specifications", specification.read())
 run("python/" + request_id(), [("checkout", "pending"), ("pay", "paid"), ("ship", "shipped"), ("deliver", "delivered")])
 run("python/" + request_id(), [("pay", "paid"), ("ship", "shipped")])  # nobody checked out
-for d in call("GET", "/deviations?spec=order")["deviations"]:
+for d in call("GET", "/deviations?spec=order&kinds=step&only_list=true")["list"]:
     print("deviation:", d["transition"]["from"], d["transition"]["action"], d["transition"]["to"], "seen", d["count"], "times")

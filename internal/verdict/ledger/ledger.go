@@ -67,9 +67,9 @@ func (l Ledger) Take(r *statev1.ReportRecord) {
 }
 
 // TakeOld is Take for a report from before the ledger. Timeouts were no deviations then, so those that are over stay none. The
-// list of deviations finds the instances that are still overdue.
+// list of deviations finds the instances that are still overdue. Old reports of runs do not say whether their step is counted already.
 func (l Ledger) TakeOld(r *statev1.ReportRecord) {
-	if k, _ := KeyOf(r); k.Kind != Timeout {
+	if k, _ := KeyOf(r); k.Kind != Timeout && k.Kind != Step {
 		l.Take(r)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/model"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -117,6 +118,9 @@ func (f Findings) deviations(checked []*spexv1.Checked, now time.Time) []*spexv1
 		add(d)
 	}
 	for _, d := range f.Parts {
+		if old := sums[d.Id]; d.Kind == Step && d.Count == 0 && old != nil && old.Conformance == conformance.Forbidden {
+			continue // its run proves what is known already
+		}
 		add(d)
 	}
 	lateRules := map[string]bool{}
