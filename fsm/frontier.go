@@ -279,7 +279,11 @@ func (s *Shard) reportViolations(p *specState, key Key, in *instance, found []*v
 		if s.level >= LevelLookup {
 			r.EventTime, r.AlsoDeviation = o.event, !learning && in.history.at(seq).verdict != typesv1.Verdict_VERDICT_OK
 		}
-		s.report(r)
+		if r.AlsoDeviation && conformance.Of(p.facts(o.t, o.judgement.GetVerdict(), o.judgement)) == conformance.Forbidden {
+			s.reports.Add(r, s.now) // its deviation says all that the ledger would
+		} else {
+			s.report(r)
+		}
 		if learning {
 			o.proof = v.record
 			s.countLearned(p, o)
