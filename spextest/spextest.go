@@ -10,8 +10,8 @@
 // policy accepts the step. The report states how model and specification differ, and which
 // transitions of the specification no test has taken.
 //
-// The run also fails when a step broke a rule, or the deadline of a rule passed while the tests ran, even
-// if only some of them ran. Unchecked rules are reported, and do not fail it.
+// The run also fails for a forbidden step, a broken rule, a lost step, or a deadline or timeout that passed while the tests ran, even
+// if only some of them ran, unless on_error accepts it. Unchecked rules are reported, and do not fail it.
 //
 // The run fails in the same way when an asynchronous step was refused, for example for an unknown specification or instance: nothing has
 // checked that step. The report names the instance and, if ID made its identifier, the test.

@@ -379,7 +379,8 @@ func TestEveryDeviationOnEverySurfaceThroughEveryEvent(t *testing.T) {
 		d := openDepot(t, 1)
 		begin(t, d.cl, "-1")
 		begin(t, d.cl, "-2")
-		deviate(t, d.cl, "-1", 1)
+		ids := wantAll(t, "at first", deviate(t, d.cl, "-1", 1), triage.Open, 1)
+		d.spex(append([]string{"deviations", "mark", "known", "--owner", "o", "--note", "n"}, ids...)...)
 		d.spex("spec", "delete", "parcel", "--yes")
 		d.apply(parcelSpec)
 		if rows := rowsOf(t, d.cl); len(rows) > 0 {
@@ -428,4 +429,21 @@ func TestEveryDeviationWithoutACluster(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestANewRuleThatOlderInstancesLackIsABlindSpot(t *testing.T) {
+	const plain = "name: parcel\nmodel: specification\ndata: {kilos: number}\ntransitions: [[new, weigh, new], [new, send, sent]]\n"
+	d := &depot{t: t, dir: t.TempDir(), sh: newShell(startServer(t))}
+	d.apply(plain)
+	for _, line := range []string{"init parcel running", "init parcel finished", "transition finished send"} {
+		d.spex(fields("instance " + line)...)
+	}
+	d.apply(plain + "rules: [{name: light, action: weigh, require: data.kilos <= 30}]\n")
+	d.spex("instance", "init", "parcel", "newer")
+	d.spex("instance", "transition", "newer", "weigh", "--data", "kilos=1")
+	if text := d.fails("deviations", "--fail-on-unchecked"); !strings.Contains(text, "do not reach 1 running instance") {
+		t.Error(text)
+	}
+	d.spex("spec", "migrate", "parcel")
+	d.spex("deviations", "--fail-on-unchecked")
 }

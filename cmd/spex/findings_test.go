@@ -3,6 +3,9 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/triage"
 )
 
 const tabSpec = `
@@ -80,6 +83,10 @@ open,book,2015-03-02,6,5
 	for range 2 {
 		s.says(replay+"--data amount=net", 1, "forbidden 1", "covered 1 0 0", "settled-soon 0 2 0", "until 2015-03-04", "!warning")
 	}
+	for _, rule := range []ledger.Key{{Spec: "tab", Kind: ledger.Broken, Rule: "covered"}, {Spec: "tab", Kind: ledger.Overdue, Rule: "settled-soon"}} {
+		s.says("deviations mark fixed "+triage.ID(rule), 0)
+	}
+	s.says(replay+"--data amount=net", 1, "which is marked as fixed")
 	s.says("instance get never", 0, "overdue settled-soon", `"settle" did not come within`)
 	s.says(replay+"--data amount=net --until 2015-03-05 -o json", 1, `"overdue": 3`)
 	s.says(replay+"--data amount=credit", 3, "{amount=0.3} in the log, and {amount=0.10}")

@@ -16,7 +16,13 @@ import (
 type Decisions struct{ Catalog *fsm.Catalog }
 
 func (c Decisions) spec(namespace, name string) triage.Spec {
-	s := triage.Spec{Decision: func(id string) *statev1.Decision { return c.Catalog.Decision(namespace, name, id) }}
+	deleted := c.Catalog.Decision(namespace, name, "").GetTime()
+	s := triage.Spec{Decision: func(id string) *statev1.Decision {
+		if d := c.Catalog.Decision(namespace, name, id); d.GetTime() > deleted {
+			return d
+		}
+		return nil
+	}}
 	for _, v := range c.Catalog.Versions(namespace, name) {
 		learning := v.Model.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && !lookup.Judges(v.Definition)
 		s.Versions = append(s.Versions, &triage.Version{Number: v.Key.Version, Definition: v.Definition, Applied: v.AppliedAt, Learning: learning})

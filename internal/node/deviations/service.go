@@ -55,7 +55,7 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 	hiddenPart := func(d *spexv1.DeviationInfo) bool {
 		return hidden(d.GetSpec(), d.GetSpecVersion(), d.GetLastStoredTime())
 	}
-	f.Steps, f.Parts = slices.DeleteFunc(api.MergeDeviations(answers, req), hiddenPart), slices.DeleteFunc(f.Parts, hiddenPart)
+	f.Steps, f.Parts = slices.DeleteFunc(api.MergeDeviations(answers, req), hiddenPart), withoutHidden(f.Parts, hiddenPart)
 	f.Overflow = slices.DeleteFunc(api.MergeOverflow(answers), func(o *spexv1.DeviationOverflow) bool {
 		return hidden(o.GetSpec(), o.GetSpecVersion(), o.GetLastStoredTime())
 	})
@@ -78,6 +78,20 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 	}
 	api.SetOverflow(resp, f.Overflow)
 	return resp
+}
+
+// withoutHidden leaves out what a version has of a deviation if that is hidden on all shards, so that counts do not depend on placement.
+func withoutHidden(parts []*spexv1.DeviationInfo, hidden func(*spexv1.DeviationInfo) bool) []*spexv1.DeviationInfo {
+	type key struct {
+		id      string
+		version uint64
+	}
+	shown := map[key]bool{}
+	for _, d := range parts {
+		k := key{d.GetId(), d.GetSpecVersion()}
+		shown[k] = shown[k] || !hidden(d)
+	}
+	return slices.DeleteFunc(parts, func(d *spexv1.DeviationInfo) bool { return !shown[key{d.GetId(), d.GetSpecVersion()}] })
 }
 
 // addSpecs adds what the catalog has of the specifications of a request, and of those that have deviated and are deleted.

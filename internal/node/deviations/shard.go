@@ -28,7 +28,7 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 		return resp
 	}
 	r := reader{shard: shard, req: req, checked: map[string]*spexv1.Checked{}}
-	resp.Summary = &spexv1.DeviationSummary{} // tells this response from that of an earlier release
+	resp.Summary = &spexv1.DeviationSummary{}                      // tells this response from that of an earlier release
 	states := shard.CountStates(req.GetNamespace(), req.GetSpec()) // first, so that the ledger has the finding of each overdue instance
 	entries, complete := shard.Ledger(req.GetNamespace(), req.GetSpec())
 	if !complete {
@@ -46,7 +46,7 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 		}
 	}
 	r.countSteps(catalog, resp, now)
-	r.countInstances(catalog, states)
+	resp.BlindSpots = append(resp.BlindSpots, r.countInstances(catalog, states)...)
 	resp.Checked = slices.Collect(maps.Values(r.checked))
 	return resp
 }
@@ -67,6 +67,9 @@ func (r reader) part(e *ledger.Entry) *spexv1.DeviationInfo {
 	d.Count, d.Withdrawn, d.Course, d.LastTime, d.LastStoredTime = e.Count, e.Withdrawn, triage.Spread(e.Course, r.req.GetPeriods()), triage.Timestamp(last), triage.Timestamp(last)
 	if e.Kind == ledger.Lost {
 		lost := &statev1.ReportRecord{Kind: e.Kind, Transition: d.Transition, Lost: &statev1.LostStepRecord{Reason: d.LossReason}}
+		if len(e.Recent) > 0 && e.Namespace == r.req.GetNamespace() {
+			lost.Transition = e.Recent[0].GetTransition()
+		}
 		d.Explanation = api.Report(0, lost).GetExplanation()
 	}
 	if e.Namespace != r.req.GetNamespace() { // the steps for which there was no room, of all namespaces
@@ -162,16 +165,18 @@ func (r reader) countSteps(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResp
 	}
 }
 
-// countInstances adds what exists, is overdue, or waits. It follows countSteps, which has counted the instances that began.
-func (r reader) countInstances(catalog *fsm.Catalog, states []fsm.StateCount) {
-	live := map[string]uint64{}
+// countInstances adds what exists, is overdue, or waits. It returns the instances that the newest rules do not reach.
+func (r reader) countInstances(catalog *fsm.Catalog, states []fsm.StateCount) (older []*spexv1.BlindSpot) {
 	for _, s := range states {
 		if catalog.Deleted(s.Spec) || cmp.Or(r.req.GetSpecVersion(), s.Spec.Version) != s.Spec.Version {
 			continue
 		}
 		c := r.of(s.Spec.Name)
-		live[c.Spec] += uint64(s.Instances)
-		if c.Instances = max(c.Instances, live[c.Spec]); s.Overdue > 0 { // an adopted instance has no initialisation
+		own, known := catalog.Spec(s.Spec.Namespace, s.Spec.Name, s.Spec.Version)
+		if newest, _ := catalog.Spec(s.Spec.Namespace, s.Spec.Name, 0); known && newest.Key != own.Key && triage.Misses(own.Definition, newest.Definition, s.State) {
+			older = append(older, &spexv1.BlindSpot{Kind: triage.OlderVersion, Spec: c.Spec, Count: uint64(s.Instances)})
+		}
+		if c.Existing += uint64(s.Instances); s.Overdue > 0 {
 			if c.Overdue == nil {
 				c.Overdue = map[string]uint64{}
 			}
@@ -187,6 +192,7 @@ func (r reader) countInstances(catalog *fsm.Catalog, states []fsm.StateCount) {
 	if held > 0 {
 		r.of("").Held = held
 	}
+	return older
 }
 
 // inTime returns how many steps of a tally came in the time of the request. It is exact to the minute for the last day, and to the

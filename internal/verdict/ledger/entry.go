@@ -95,6 +95,9 @@ func entryOf(k Key, r *statev1.ReportRecord) Entry {
 	kept := &statev1.ReportRecord{
 		Time: r.Time, Kind: r.Kind, Spec: r.Spec, Step: r.Step, EventTime: r.EventTime, Deadline: r.Deadline, Finding: r.Finding, RunViolation: r.RunViolation,
 	}
+	if k.Kind == Lost { // its key has only the action
+		kept.Transition = r.Transition
+	}
 	if r.GetFinding().GetWithdrawn() {
 		return Entry{Key: k, Withdrawn: 1, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: period{minuteOf(min(r.Deadline, r.Time)), -1}}}
 	}

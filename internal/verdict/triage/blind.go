@@ -8,7 +8,10 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -18,6 +21,7 @@ import (
 const (
 	RuleUnchecked = "rule_unchecked"
 	RuleNeverRan  = "rule_never_ran"
+	OlderVersion  = "older_version"
 	NoSteps       = "no_steps"
 	Learning      = "learning"
 	Pending       = "pending"
@@ -45,6 +49,7 @@ func (f Findings) checked() []*spexv1.Checked {
 			sums[c.Spec] = sum
 		}
 		sum.Steps, sum.Instances, sum.Pending, sum.Held = sum.Steps+c.Steps, sum.Instances+c.Instances, sum.Pending+c.Pending, sum.Held+c.Held
+		sum.Existing += c.Existing
 		sum.LastStepTime = Timestamp(max(nanos(sum.LastStepTime), nanos(c.LastStepTime)))
 		for state, n := range c.Overdue {
 			if sum.Overdue == nil {
@@ -52,6 +57,9 @@ func (f Findings) checked() []*spexv1.Checked {
 			}
 			sum.Overdue[state] += n
 		}
+	}
+	for _, sum := range sums { // an adopted instance has no initialisation
+		sum.Instances = max(sum.Instances, sum.Existing)
 	}
 	return slices.SortedFunc(maps.Values(sums), func(a, b *spexv1.Checked) int { return cmp.Compare(a.Spec, b.Spec) })
 }
@@ -88,6 +96,16 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 		case c.Steps == 0, req.GetSince() == nil && req.GetUntil() == nil && now.Sub(last.AsTime()) > quiet:
 			add(NoSteps, c.Spec, 0, "The last step came at %s.", last.AsTime().Format("2006-01-02 15:04:05Z"))
 		}
+		var older uint64
+		for _, b := range f.BlindSpots {
+			if b.Kind == OlderVersion && b.Spec == c.Spec {
+				older += b.Count
+			}
+		}
+		if older > 0 {
+			add(OlderVersion, c.Spec, older, "The newest rules or timeouts do not reach %s of older versions: see 'spex spec migrate'.",
+				wording.Count(older, "running instance")).Where = fmt.Sprintf("spec_version != %d && !terminal", newest.Number)
+		}
 		if c.LastStepTime != nil && newest.Learning {
 			add(Learning, c.Spec, 0, "Its model still learns, and takes most steps for right: see 'spex model seal'.")
 		}
@@ -109,10 +127,23 @@ func evaluations(c *typesv1.RuleCounts) uint64 {
 // ran reports whether a rule was evaluated as it stands, in any version.
 func (f Findings) ran(spec string, r *typesv1.Rule) bool {
 	return slices.ContainsFunc(f.Rules, func(info *spexv1.RuleInfo) bool {
-		o := info.GetRule()
-		return info.Spec == spec && o.GetName() == r.GetName() && evaluations(info.Counts) > 0 && o.GetRequire() == r.GetRequire() && o.GetWithin() == r.GetWithin() &&
-			slices.Equal(o.GetActions(), r.GetActions()) && slices.Equal(o.GetExpect(), r.GetExpect()) && slices.Equal(o.GetPer(), r.GetPer())
+		return info.Spec == spec && evaluations(info.Counts) > 0 && sameRule(info.GetRule(), r)
 	})
+}
+
+func sameRule(a, b *typesv1.Rule) bool {
+	return a.GetName() == b.GetName() && a.GetRequire() == b.GetRequire() && a.GetWithin() == b.GetWithin() &&
+		slices.Equal(a.GetActions(), b.GetActions()) && slices.Equal(a.GetExpect(), b.GetExpect()) && slices.Equal(a.GetPer(), b.GetPer())
+}
+
+// Misses reports whether an instance of a version, in a state, may take steps that miss a rule or a timeout of the newest version.
+func Misses(version, newest *typesv1.Specification, state string) bool {
+	lacks := slices.ContainsFunc(newest.GetRules(), func(r *typesv1.Rule) bool {
+		return !slices.ContainsFunc(version.GetRules(), func(o *typesv1.Rule) bool { return sameRule(o, r) })
+	}) || slices.ContainsFunc(newest.GetTimeouts(), func(t *typesv1.StateTimeout) bool {
+		return !slices.ContainsFunc(version.GetTimeouts(), func(o *typesv1.StateTimeout) bool { return proto.Equal(o, t) })
+	}) || newest.GetTransitionTimeout() != nil && !proto.Equal(newest.GetTransitionTimeout(), version.GetTransitionTimeout())
+	return lacks && !lookup.New(version).Final(state)
 }
 
 // RuleCounts adds up what a rule has found in all versions.

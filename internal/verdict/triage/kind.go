@@ -111,6 +111,10 @@ func describe(d *spexv1.DeviationInfo) {
 		d.Title, d.Where = transitionOf(d.Transition).String(), "conformance == "+strconv.Quote(d.Conformance)
 	case d.Kind == RuleBroken:
 		d.Title, d.Where = fmt.Sprintf("rule %s is broken", rule), rule+" in broken_rules"
+	case d.Kind == RuleOverdue && d.Rule == "":
+		d.Title, d.Where = "deadlines of rules have passed", "overdue"
+	case d.Kind == RuleOverdue && d.LastStoredTime == nil:
+		d.Title, d.Where = fmt.Sprintf("rule %s is overdue", rule), "overdue"
 	case d.Kind == RuleOverdue:
 		d.Title, d.Where = fmt.Sprintf("rule %s is overdue", rule), rule+" in overdue_rules"
 	case d.Kind == Timeout && d.InstanceState == "":
@@ -135,7 +139,7 @@ func rejects(p *typesv1.ErrorPolicy, d *spexv1.DeviationInfo) bool {
 		return true
 	case d.Kind == Timeout:
 		action = p.GetTransitionTimeout()
-	case d.Rule != "":
+	case d.Kind == RuleBroken, d.Kind == RuleOverdue:
 		action = p.GetRule()
 	case d.Conformance == conformance.New:
 		return p.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_REJECT ||
@@ -158,10 +162,31 @@ func (v *Version) allows(d *spexv1.DeviationInfo) bool {
 		_, reason := v.table.Find(transitionOf(d.Transition))
 		return reason == ""
 	case RuleBroken, RuleOverdue:
-		return !slices.ContainsFunc(def.GetRules(), func(r *typesv1.Rule) bool { return r.GetName() == d.Rule })
+		return !slices.ContainsFunc(def.GetRules(), func(r *typesv1.Rule) bool { return d.Rule == "" || r.GetName() == d.Rule })
 	case Timeout:
 		return def.GetTransitionTimeout() == nil &&
 			!slices.ContainsFunc(def.GetTimeouts(), func(t *typesv1.StateTimeout) bool { return d.InstanceState == "" || t.GetState() == d.InstanceState })
 	}
 	return false
+}
+
+// blame returns what makes instances overdue in the state of a timeout: that timeout, if a version has it, or else a rule. It has no name if
+// several rules have deadlines.
+func (s Spec) blame(timeout ledger.Key) ledger.Key {
+	var names []string
+	for _, v := range s.Versions {
+		if !v.allows(Part(timeout)) {
+			return timeout
+		}
+		for _, r := range v.Definition.GetRules() {
+			if len(r.GetExpect()) > 0 && !slices.Contains(names, r.GetName()) {
+				names = append(names, r.GetName())
+			}
+		}
+	}
+	k := ledger.Key{Spec: timeout.Spec, Kind: ledger.Overdue}
+	if len(names) == 1 {
+		k.Rule = names[0]
+	}
+	return k
 }

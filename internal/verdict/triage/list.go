@@ -129,15 +129,16 @@ func (f Findings) deviations(checked []*spexv1.Checked, now time.Time) []*spexv1
 		lateRules[s.Spec] = lateRules[s.Spec] || s.Kind == RuleOverdue && s.Count > 0
 		return s.Count == 0 && s.GetConsequences().GetCount() == 0
 	})
-	// Earlier releases did not count timeouts, so only the instances that are still overdue tell of them.
+	// A migration reports nothing about the past, and earlier releases did not count timeouts. Only the overdue instances tell of these.
 	for _, c := range checked {
 		for state, n := range c.Overdue {
-			d := Part(ledger.Key{Spec: c.Spec, Kind: ledger.Timeout, Transition: model.Transition{From: state}})
-			timed := slices.ContainsFunc(f.Specs[c.Spec].Versions, func(v *Version) bool { return !v.allows(d) })
-			if timed && sums[d.Id] == nil && !lateRules[c.Spec] {
-				d.Count, d.Explanation = n, "These instances are overdue. An earlier release found that, and did not keep when."
-				add(d)
+			timeout := ledger.Key{Spec: c.Spec, Kind: ledger.Timeout, Transition: model.Transition{From: state}}
+			if found := sums[ID(timeout)]; lateRules[c.Spec] || found != nil && found.LastStoredTime != nil {
+				continue
 			}
+			d := Part(f.Specs[c.Spec].blame(timeout))
+			d.Count, d.Explanation = n, "These instances are overdue now. That began before their migration, or before an upgrade, so it has no time."
+			add(d)
 		}
 	}
 	list := make([]*spexv1.DeviationInfo, 0, len(sums))

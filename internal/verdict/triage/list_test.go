@@ -132,6 +132,11 @@ func TestHeadlinesAndGates(t *testing.T) {
 		{func(w *world) { w.Checked, w.Specs, w.Rules = nil, nil, nil }, `Nothing was checked: the namespace "shop" has no specification: see 'spex namespaces'`, "du"},
 		{func(w *world) { w.Checked, w.Specs, w.Others, w.req.Spec = nil, nil, []string{"order"}, "ordr" }, `Nothing was checked: the namespace "shop" has no specification "ordr": did you mean "order"?`, "du"},
 		{func(w *world) { w.Checked[1].Overdue = map[string]uint64{"new": 5} }, "1 deviation" + checked + "; 5 instances overdue now", "d"},
+		{func(w *world) { // a migration has brought a rule whose deadline is over
+			w.def.Rules[0].Expect, w.Checked[1].Overdue = []string{"ship"}, map[string]uint64{"paid": 1}
+		}, "1 deviation" + checked + "; 1 instance overdue now", "d"},
+		{func(w *world) { w.Checked[0].Existing, w.Checked[1].Existing = 150, 160 }, "No deviations" + checked, ""}, // after a split
+		{func(w *world) { w.happens(broken, 2); w.req.Kinds = []string{Timeout} }, "No deviations of the selected kinds" + checked, ""},
 		{func(w *world) { w.happens(lost, 2); w.relaxes(5) }, "1 deviation" + checked, "d"},
 		{func(w *world) { w.happens(broken, 2); w.def.ErrorPolicy.Rule = accept }, "1 deviation (1 accepted by on_error)" + checked, ""},
 		{func(w *world) { w.happens(timedOut, 2); w.def.ErrorPolicy.Rule = accept }, "1 deviation" + checked, "d"},

@@ -92,7 +92,8 @@ func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 	default:
 		d.State = t.State
 	}
-	d.Fails = unsettled(d) && rejects(s.newest().Definition.GetErrorPolicy(), d)
+	d.Rejected = rejects(s.newest().Definition.GetErrorPolicy(), d)
+	d.Fails = d.Rejected && unsettled(d)
 }
 
 func isKnown(t *spexv1.Triage, now time.Time) bool {

@@ -30,6 +30,9 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 	s.NothingChecked = why != "" && len(list) == 0 && incomplete < 0
 
 	line := found(s)
+	if len(req.GetKinds())+len(req.GetIds()) > 0 || req.GetRule() != "" || req.GetTransition() != nil {
+		line += " of the selected kinds"
+	}
 	switch {
 	case s.NothingChecked:
 		line = "Nothing was checked: " + why
@@ -131,6 +134,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(n, "rule") + " unchecked for " + percent(count, total)
 		case RuleNeverRan:
 			clause = wording.Count(n, "rule") + " never ran"
+		case OlderVersion:
+			clause = wording.Count(count, "instance") + " without the newest rules"
 		case NoSteps:
 			clause = wording.Count(n, "specification") + " without recent steps"
 		case Learning:

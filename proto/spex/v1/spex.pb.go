@@ -6010,7 +6010,9 @@ type Checked struct {
 	// The steps that await their verdict.
 	Pending uint64 `protobuf:"varint,7,opt,name=pending,proto3" json:"pending,omitempty"`
 	// Only without a specification: the steps of the namespace that wait for their causes.
-	Held          uint64 `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`
+	Held uint64 `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`
+	// The instances that exist.
+	Existing      uint64 `protobuf:"varint,9,opt,name=existing,proto3" json:"existing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6101,11 +6103,18 @@ func (x *Checked) GetHeld() uint64 {
 	return 0
 }
 
+func (x *Checked) GetExisting() uint64 {
+	if x != nil {
+		return x.Existing
+	}
+	return 0
+}
+
 // BlindSpot is something that was not checked. It is neither a pass nor a deviation.
 type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "rule_unchecked", "rule_never_ran", "no_steps", "learning", "pending", "held", "shard",
-	// "truncated" or "upgrade". There may be more.
+	// "rule_unchecked", "rule_never_ran", "older_version", "no_steps", "learning", "pending",
+	// "held", "shard", "truncated" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -6413,7 +6422,9 @@ type DeviationInfo struct {
 	InstanceState string        `protobuf:"bytes,909,opt,name=instance_state,json=instanceState,proto3" json:"instance_state,omitempty"`
 	LossReason    v1.LossReason `protobuf:"varint,910,opt,name=loss_reason,json=lossReason,proto3,enum=spex.types.v1.LossReason" json:"loss_reason,omitempty"`
 	// Findings that a late step has withdrawn. The field count leaves them out.
-	Withdrawn     uint64 `protobuf:"varint,911,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	Withdrawn uint64 `protobuf:"varint,911,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	// The on_error of the newest version does not accept it, whatever its state.
+	Rejected      bool `protobuf:"varint,912,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6698,6 +6709,13 @@ func (x *DeviationInfo) GetWithdrawn() uint64 {
 		return x.Withdrawn
 	}
 	return 0
+}
+
+func (x *DeviationInfo) GetRejected() bool {
+	if x != nil {
+		return x.Rejected
+	}
+	return false
 }
 
 // Rejection is the record of a review that found a deviation wrong.
@@ -10963,7 +10981,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x120\n" +
 	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1d\n" +
 	"\n" +
-	"by_version\x18\a \x01(\x04R\tbyVersion\"\xd9\x02\n" +
+	"by_version\x18\a \x01(\x04R\tbyVersion\"\xf5\x02\n" +
 	"\aChecked\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x12\x14\n" +
@@ -10972,7 +10990,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0elast_step_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\flastStepTime\x127\n" +
 	"\aoverdue\x18\x06 \x03(\v2\x1d.spex.v1.Checked.OverdueEntryR\aoverdue\x12\x18\n" +
 	"\apending\x18\a \x01(\x04R\apending\x12\x12\n" +
-	"\x04held\x18\b \x01(\x04R\x04held\x1a:\n" +
+	"\x04held\x18\b \x01(\x04R\x04held\x12\x1a\n" +
+	"\bexisting\x18\t \x01(\x04R\bexisting\x1a:\n" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x87\x02\n" +
@@ -10997,7 +11016,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04gate\x18\x06 \x01(\tR\x04gate\x12%\n" +
 	"\x0eunchecked_gate\x18\a \x01(\tR\runcheckedGate\x12\x18\n" +
 	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
-	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xc4\v\n" +
+	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xe1\v\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -11039,7 +11058,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0einstance_state\x18\x8d\a \x01(\tR\rinstanceState\x12;\n" +
 	"\vloss_reason\x18\x8e\a \x01(\x0e2\x19.spex.types.v1.LossReasonR\n" +
 	"lossReason\x12\x1d\n" +
-	"\twithdrawn\x18\x8f\a \x01(\x04R\twithdrawn\"\x87\x01\n" +
+	"\twithdrawn\x18\x8f\a \x01(\x04R\twithdrawn\x12\x1b\n" +
+	"\brejected\x18\x90\a \x01(\bR\brejected\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +

@@ -203,7 +203,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	case f.gates.Any() && out.Cases == 0:
 		return cli.AnswerNo("nothing was checked: no event became a step")
 	}
-	return standing.Check(f.gates, func(d *spexv1.DeviationInfo) bool {
+	own := func(d *spexv1.DeviationInfo) bool {
 		switch {
 		case r.gone.Load() > 0: // the findings of these cases are not known
 			return true
@@ -211,9 +211,19 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 			return slices.ContainsFunc(out.Rules, func(rule replayRuleJSON) bool { return rule.Name == d.GetRule() && rule.Broken+rule.Overdue > 0 })
 		case d.GetKind() == triage.Timeout:
 			return out.Timeouts > 0
+		case d.GetConformance() == client.ConformanceNew:
+			return out.Conformance.New+r.initDeviations.Load() > 0
 		}
-		return d.GetKind() != triage.Lost && out.Conformance.deviating()+r.initDeviations.Load() > 0
-	})
+		return d.GetKind() != triage.Lost && out.Conformance.Unclear+out.Conformance.Forbidden+r.initDeviations.Load() > 0
+	}
+	if err := standing.Check(f.gates, own); err != nil {
+		return err
+	}
+	// The steps of a log that is replayed again are not stored again, so they bring nothing back.
+	if d := standing.Fixed(own); d != nil && f.gates.Deviation && r.gone.Load() == 0 {
+		return cli.AnswerNo("the log has deviations of the kind of %s, which is marked as fixed", d.GetId())
+	}
+	return nil
 }
 
 func drawReplay(w io.Writer, p cli.Painter, r ReplayJSON, specName string, timed bool) {

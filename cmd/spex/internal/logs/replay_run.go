@@ -180,14 +180,12 @@ func (r *replayer) summary(took time.Duration) ReplayJSON {
 		Rules:                    cli.MapSlice(r.findings.rules, func(r *replayRuleJSON) replayRuleJSON { return *r }),
 		Conformance:              ConformanceCountsJSON{OK: r.fine.Load(), New: r.unseen.Load(), Unclear: r.unclear.Load(), Forbidden: r.forbidden.Load()},
 	}
-	out.Conformance.Pending = out.Events - out.Errors - out.Conformance.OK - out.Conformance.deviating()
+	out.Conformance.Pending = out.Events - out.Errors - out.Conformance.OK - (out.Conformance.New + out.Conformance.Unclear + out.Conformance.Forbidden)
 	if took > 0 {
 		out.EventsPerSecond = cli.Round3(float64(out.Events-out.Errors) / took.Seconds())
 	}
 	return out
 }
-
-func (c ConformanceCountsJSON) deviating() int64 { return c.New + c.Unclear + c.Forbidden }
 
 // progress returns the line that a terminal shows while the replay runs.
 func (r *replayer) progress(took time.Duration) string {

@@ -16,8 +16,10 @@ import (
 	"github.com/spexio/spex/cluster/memwatch"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
+	"github.com/spexio/spex/cmd/spex/notify"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/server"
+	"github.com/spexio/spex/webhook"
 )
 
 // defaultHTTPAddr is where the first node of spex dev answers over HTTP.
@@ -38,6 +40,7 @@ type devOptions struct {
 	tls       server.TLS
 	demo      bool
 	demoFor   time.Duration
+	notify    webhook.Config
 	log       inputs.LogOptions
 	// version is that of the program.
 	version string
@@ -60,6 +63,9 @@ its specification.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			a.WarnOfClientTLS(cmd, "--tls, which makes new certificates")
 			o.httpGiven = cmd.Flags().Changed("http-listen")
+			if err := notify.Check(&o.notify); err != nil {
+				return err
+			}
 			return runDev(cmd.Context(), a, o)
 		},
 	}
@@ -72,6 +78,7 @@ its specification.`,
 	f.BoolVar(&o.secure, "tls", false, "protect all connections with new certificates, and print how clients use them")
 	f.BoolVar(&o.demo, "demo", false, "run an order workflow with occasional deviations")
 	cli.DurationVar(f, &o.demoFor, "demo-for", 0, "stop after this `time`; 0: run until interrupted")
+	notify.Flags(f, &o.notify)
 	o.log.Flags(cmd)
 	// Several nodes share this terminal with the demo. While they form a cluster, they log many
 	// warnings that mean nothing here.
@@ -200,7 +207,7 @@ func startDevNodes(a *cli.App, o *devOptions, host string, first int, dir string
 			Name: name, ClusterName: devCluster, DataDir: filepath.Join(dir, name),
 			Listen: net.JoinHostPort(host, strconv.Itoa(port)), HTTPListen: o.httpAddress(i), PeerListen: net.JoinHostPort(host, "0"), Gossip: net.JoinHostPort(host, "0"),
 			Join: join, TLS: o.tls, Expect: o.nodes, Shards: o.shards, Replicas: min(3, o.nodes), Timing: raftTiming, GossipTimings: gossipTimings,
-			Memory: memory[i], Version: o.version, Logger: logger, OnFatal: fatal(a, logger),
+			Memory: memory[i], Notify: o.notify, Version: o.version, Logger: logger, OnFatal: fatal(a, logger),
 		})
 		if err != nil {
 			return nodes, err

@@ -32,6 +32,8 @@ func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 			t.Row(row...)
 			if d.GetState() == triage.Open || d.GetState() == triage.Back {
 				AddNotes(t, DeviationNotes(d, resp)...)
+			} else if c := look.Consequences(d); c.Count > 0 && d.GetState() == triage.Known { // they are quiet with it
+				t.Note(c.String())
 			}
 			AddNotes(t, ShowTriage(d))
 		}
@@ -111,7 +113,9 @@ func ShowTriage(d *spexv1.DeviationInfo) string {
 	if t.GetNote() != "" {
 		text += ": " + t.GetNote()
 	}
-	if d.GetState() == triage.Back {
+	if d.GetState() == triage.Back && t.GetByVersion() != 0 {
+		text += ", but an instance of an older version has done it since then"
+	} else if d.GetState() == triage.Back {
 		text = "it has happened again since it was " + text
 	}
 	return text

@@ -69,7 +69,7 @@ func ReadStanding(ctx context.Context, a *cli.App, c *client.Client, specs ...st
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(a.Options.Timeout, SpecLookup))
 	defer cancel()
 	for _, name := range specs {
-		resp, err := ListDeviations(ctx, a, c, &spexv1.ListDeviationsRequest{Spec: name, Unreviewed: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
+		resp, err := ListDeviations(ctx, a, c, &spexv1.ListDeviationsRequest{Spec: name, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
 		if err != nil {
 			s.err = fmt.Errorf("could not read the deviations of %s: %w", name, err)
 			break
@@ -80,7 +80,7 @@ func ReadStanding(ctx context.Context, a *cli.App, c *client.Client, specs ...st
 }
 
 func worst(resp *spexv1.ListDeviationsResponse) []*spexv1.DeviationInfo {
-	return resp.GetList()[:min(len(resp.GetList()), standingRows)]
+	return resp.GetList()[:min(len(resp.GetList()), int(resp.GetSummary().GetOpen()+resp.GetSummary().GetBack()), standingRows)]
 }
 
 // Since returns a function that reports whether a deviation has happened after this standing was read. Without a list, all have.
@@ -114,13 +114,25 @@ func (s Standing) Draw(w io.Writer, p cli.Painter) {
 	for i, resp := range s.lists {
 		cli.Printf(w, "\n%s\n", p.Paint(cli.Header, s.specs[i]+", with all earlier steps:"))
 		DrawDeviations(w, p, &spexv1.ListDeviationsResponse{List: worst(resp), Summary: resp.GetSummary(), Checked: resp.GetChecked(), BlindSpots: resp.GetBlindSpots()}, false)
-		if len(resp.GetList()) > standingRows {
+		if resp.GetSummary().GetOpen()+resp.GetSummary().GetBack() > standingRows {
 			cli.Printf(w, "'spex deviations --spec %s' lists all.\n", ShellWord(s.specs[i]))
 		}
 	}
 	if s.err != nil {
 		cli.Printf(w, "\n%s\n", p.Paint(cli.Warn, s.err.Error()))
 	}
+}
+
+// Fixed returns a deviation that own accepts, and that would fail a gate if it were not fixed; or nil.
+func (s Standing) Fixed(own func(*spexv1.DeviationInfo) bool) *spexv1.DeviationInfo {
+	for _, resp := range s.lists {
+		for _, d := range resp.GetList() {
+			if d.GetState() == triage.Fixed && d.GetRejected() && d.GetTriage().GetByVersion() == 0 && own(d) {
+				return d
+			}
+		}
+	}
+	return nil
 }
 
 // Check returns the error of the first gate that fails. Of the deviations, those count that own accepts: the command has had a part in
