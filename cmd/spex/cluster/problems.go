@@ -122,15 +122,6 @@ func groupProblems(s StatusJSON, groups []shardJSON) []string {
 	return problems
 }
 
-func labelOfNode(s StatusJSON, id string) string {
-	for _, n := range s.Nodes {
-		if n.ID == id {
-			return nodeLabel(n.ID, n.Name)
-		}
-	}
-	return id
-}
-
 // groupLabels names groups together: "catalog and shards 1, 2".
 func groupLabels(ids []uint32) string {
 	if ids[0] == 0 {
