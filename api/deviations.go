@@ -21,7 +21,7 @@ func Deviations(machine *fsm.Shard, req *spexv1.ListDeviationsRequest) []*spexv1
 	for _, d := range machine.Deviations(req.GetNamespace(), req.GetSpec()) {
 		if asked(req, d.Spec.Version, d.Transition) {
 			list = append(list, Deviation(d))
-			list[len(list)-1].Course = triage.Spread(d.Course, req.GetPeriods())
+			list[len(list)-1].Course = triage.Spread(*d.Course, req.GetPeriods())
 		}
 	}
 	if req.GetOccurrences() > 0 {

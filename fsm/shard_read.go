@@ -156,7 +156,7 @@ type DeviationView struct {
 	// LastStored is when the newest step or consequence was stored.
 	LastStored time.Time
 	// Course says when the shard has counted the steps.
-	Course ledger.Course
+	Course *ledger.Course
 }
 
 // Deviations lists the distinct deviating transitions of a namespace; an empty
@@ -190,7 +190,7 @@ func (p *specState) deviationView(d *deviation) DeviationView {
 		Spec: p.key, Transition: d.t, Verdict: d.verdict, Reason: d.reason, Explanation: d.explanation, Grade: d.grade, Count: d.count,
 		First: d.first, Last: d.last, FirstAt: time.Unix(0, d.firstAt), LastAt: time.Unix(0, d.lastAt),
 		FirstEvent: eventTime(d.firstEvent), LastEvent: eventTime(d.lastEvent),
-		Conformance: p.listedAs(d), Consequences: d.consequencesMessage(), LastStored: time.Unix(0, d.lastStored()), Course: d.course,
+		Conformance: p.listedAs(d), Consequences: d.consequencesMessage(), LastStored: time.Unix(0, d.lastStored()), Course: new(d.course),
 	}
 	v.Allowed = v.Conformance == conformance.New
 	if d.explanation == "" && d.reason != "" {
