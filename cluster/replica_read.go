@@ -155,11 +155,21 @@ const maxAnswerBytes = shard.MaxAppendEntries * shard.MaxEntryBytes / 2
 // boundDeviations cuts off the deviations that do not fit into one answer.
 func boundDeviations(resp *spexv1.ListDeviationsResponse) {
 	size := 0
-	for i, d := range resp.Deviations {
-		// Tag and length of the element take up to 6 bytes.
-		if size += proto.Size(d) + 6; size > maxAnswerBytes {
-			resp.Deviations, resp.Truncated, resp.OnlyOverflow = resp.Deviations[:i], true, false
-			return
+	fit := func(list *[]*spexv1.DeviationInfo) bool {
+		for i, d := range *list {
+			// Tag and length of the element take up to 7 bytes.
+			if size += proto.Size(d) + 7; size > maxAnswerBytes {
+				*list = (*list)[:i]
+				return false
+			}
 		}
+		return true
+	}
+	// Released programs read the first, so it has the room that it had.
+	if !fit(&resp.Deviations) {
+		resp.Truncated, resp.OnlyOverflow = true, false
+	}
+	if !fit(&resp.List) {
+		resp.ListTruncated = true
 	}
 }

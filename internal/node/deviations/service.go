@@ -44,7 +44,7 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 		if a.GetSummary() == nil {
 			f.TakeEarlier(a.GetRules())
 		}
-		if a.GetTruncated() {
+		if a.GetTruncated() || a.GetListTruncated() {
 			resp.Truncated, f.BlindSpots = true, append(f.BlindSpots, &spexv1.BlindSpot{Kind: triage.Truncated})
 		}
 		f.Parts, f.Checked, f.BlindSpots = append(f.Parts, a.GetList()...), append(f.Checked, a.GetChecked()...), append(f.BlindSpots, a.GetBlindSpots()...)
