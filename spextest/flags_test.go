@@ -103,7 +103,7 @@ func TestFlags(t *testing.T) {
 		{does: "fails", flags: "-test.failfast -test.count=3", code: 1, says: model + ".seen\n", seen: good},
 		{does: "asks twice", code: 1, says: "call it once for each instance", seen: good},
 		{does: "steals", flags: "-test.run=TestOrder/sub -test.parallel=1", says: "only a part of the tests ran"},
-		{does: "steals", flags: "-test.run=TestOther", says: "only a part of the tests ran"},
+		{does: "steals", flags: "-test.run=TestOther", code: 1, says: `"TestOther/order#2" in TestOther`},
 	} {
 		cmd := exec.Command(filepath.Join(dir, "shop.test"), strings.Fields(s.flags)...)
 		cmd.Dir = dir

@@ -24,7 +24,8 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 func TestMain(m *testing.M) {
 	long.DiskInMemory()
-	goleak.VerifyTestMain(m)
+	// memberlist does not wait for its last probe, which ends within a second.
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
 // shell runs commands in process.
