@@ -46,6 +46,7 @@ type Expr struct {
 	program cel.Program
 	// needs has the fields that it reads without asking for them with has.
 	needs []*field
+	paths [][]string
 	// At most one of field, constant and test is set, if the interpreter can be spared.
 	field    *field
 	constant *string

@@ -12,7 +12,7 @@ import (
 )
 
 const sample = `{"id":18446744073709551615,"big":9007199254740993,"huge":123456789012345678901234567890,"price":59.90,"n":2,"ok":true,
-"nil":null,"s":"a\u00e9","@t":"2026-01-31T18:00:00+01:00","o":{"k":"v","a.b":"dotted"},"l":["x",1,null],"s":"second"}`
+"nil":null,"s":"a\u00e9","@t":"2026-01-31T18:00:00+01:00","o":{"k":"v","a.b":"dotted"},"l":["x",1,null]}`
 
 func evaluate(t *testing.T, source string, want Result) string {
 	x, err := Compile(source, want)

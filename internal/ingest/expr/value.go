@@ -16,6 +16,7 @@ import (
 // A Record is what expressions are evaluated on. It is decoded at most once, and only if an
 // expression needs the interpreter. It is not for concurrent use.
 type Record struct {
+	// JSON must be resolved: no object has equal keys.
 	JSON    jsonrecords.Value
 	decoded any
 }
@@ -36,7 +37,7 @@ func (a *activation) ResolveName(name string) (any, bool) {
 // Parent implements cel.Activation.
 func (a *activation) Parent() cel.Activation { return nil }
 
-// decode keeps whole numbers of up to 64 bits exact. Of two equal keys, the first counts.
+// decode keeps whole numbers of up to 64 bits exact.
 func decode(v jsonrecords.Value) any {
 	switch v.Kind() {
 	case jsonrecords.Bool:
@@ -61,9 +62,7 @@ func decode(v jsonrecords.Value) any {
 	case jsonrecords.Object:
 		object := map[string]any{}
 		for key, value := range v.All() {
-			if _, twice := object[key]; !twice {
-				object[key] = decode(value)
-			}
+			object[key] = decode(value)
 		}
 		return object
 	}

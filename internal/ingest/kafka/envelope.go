@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 // maxRecordBytes limits the key, value and headers of a record together.
@@ -73,7 +74,7 @@ func openJSON(r *kgo.Record) (source.Record, error) {
 	return source.Record{JSON: text}, err
 }
 
-// jsonObject returns a value as text, if it is a JSON object. Its errors do not quote the value.
+// jsonObject returns a value as text, if it is a JSON object, with the last of equal keys. Its errors do not quote the value.
 func jsonObject(value []byte) (string, error) {
 	// A schema registry puts a zero and the number of the schema in front.
 	if len(value) > 5 && value[0] == 0 {
@@ -91,7 +92,7 @@ func jsonObject(value []byte) (string, error) {
 	if text[0] != '{' {
 		return "", errors.New("the value is JSON, but not an object")
 	}
-	return text, nil
+	return string(jsonrecords.Value(text).Resolved()), nil
 }
 
 // withOrigin adds the member _kafka to a JSON object. It replaces one of that name.

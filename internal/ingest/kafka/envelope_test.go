@@ -259,3 +259,9 @@ func BenchmarkEnvelopes(b *testing.B) {
 		})
 	}
 }
+
+func TestEnvelopeHasTheLastOfEqualKeys(t *testing.T) {
+	if got, _ := opened(t, "debezium", message("", `{"op":"c","after":{"id":1},"op":"r","after":{"id":2}}`)); got.Kind != source.Snapshot || gjson.Get(got.JSON, "after.id").Int() != 2 {
+		t.Errorf("got %+v", got)
+	}
+}

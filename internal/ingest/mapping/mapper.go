@@ -22,6 +22,8 @@ import (
 // nothing. It is not for concurrent use.
 type Mapper struct {
 	m *Mapping
+	// nested has the paths of several keys that the mapping names.
+	nested [][]string
 	// record, steps and err belong to the present call of Map.
 	record expr.Record
 	steps  []*spexv1.TransitionRequest
@@ -33,7 +35,7 @@ type Mapper struct {
 
 // NewMapper returns a Mapper that has seen no record.
 func (m *Mapping) NewMapper() *Mapper {
-	return &Mapper{m: m, usage: usage{matched: make([]bool, len(m.Steps)), lacks: make([]error, len(m.Steps)), valued: map[*expression]bool{}}}
+	return &Mapper{m: m, nested: m.nestedPaths(), usage: usage{matched: make([]bool, len(m.Steps)), lacks: make([]error, len(m.Steps)), valued: map[*expression]bool{}}}
 }
 
 // SourceOf returns the name that a stream has in positions.
@@ -52,9 +54,10 @@ func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
 	}
 	p.record, p.steps, p.err = expr.Record{JSON: jsonrecords.Value(r.JSON)}, p.steps[:0], nil
 	if r.Kind == source.Delete {
-		// The expressions name e.after, and of two equal keys the first counts.
-		p.record.JSON = `{"after":` + cmp.Or(p.record.JSON.Get(before), "null") + "," + p.record.JSON[1:]
+		// The expressions name e.after.
+		p.record.JSON = p.record.JSON.With("after", cmp.Or(p.record.JSON.Get(before), "null"))
 	}
+	p.record.JSON = p.record.JSON.Resolved(p.nested...)
 	p.noteRecord(p.record.JSON)
 	for i, s := range p.m.Steps {
 		if step := p.step(i, s, r); step != nil && p.err == nil {

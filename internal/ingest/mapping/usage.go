@@ -47,6 +47,9 @@ func (u *usage) noteValue(x *expression, has bool) {
 // Hint returns what may help against an error of Map, or "".
 func (p *Mapper) Hint(err error) string {
 	missing, _ := errors.AsType[expr.Missing](err)
+	if flat := strings.TrimPrefix(string(missing), "e."); strings.Contains(flat, ".") && p.record.JSON.Get(jsonrecords.PathOf(flat)).Kind() > jsonrecords.Null {
+		return fmt.Sprintf("the record has a key with dots: write e[%q]", flat)
+	}
 	if missing == "" || len(p.known) == 0 || slices.Contains(p.known, string(missing)) {
 		return ""
 	}

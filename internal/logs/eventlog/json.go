@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -44,7 +45,6 @@ type jsonTable struct {
 	// wrapped is the path of a list of objects in the first record.
 	wrapped string
 	cells   []string
-	twice   bool
 }
 
 // gapReader fails if it reads more than maxJSONGap bytes before n is set to 0 again.
@@ -140,7 +140,7 @@ func (t *jsonTable) read() (jsonrecords.Record, error) {
 		r, err := t.r.Next()
 		if err == nil {
 			l.counts.Read++
-			t.in.n = 0
+			t.in.n, r.Value = 0, r.Value.Resolved()
 			return r, nil
 		}
 		var bad *jsonrecords.Error
@@ -196,15 +196,11 @@ func (t *jsonTable) cellsOf(r jsonrecords.Record, cells []string) []string {
 		if at >= t.sampled {
 			delete(t.expected, at)
 		}
-		text := value.Text()
-		if value.Kind() == jsonrecords.Number {
-			text = sheetNumber(text)
+		if cells[at] != "" { // by a key with dots, and by nested objects, which count
+			value = cmp.Or(r.Value.Get(jsonrecords.PathOf(strings.Split(string(path), ".")...)), value)
 		}
-		if cells[at] == "" {
-			cells[at] = text
-		} else if cells[at] != text && !t.twice {
-			t.twice = true
-			t.log.notes.say("a record has %q twice (line %d): of equal keys, the first one with a value counts", path, r.Line)
+		if cells[at] = value.Text(); value.Kind() == jsonrecords.Number {
+			cells[at] = sheetNumber(cells[at])
 		}
 	}
 	return cells

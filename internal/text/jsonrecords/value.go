@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -102,23 +103,20 @@ func (v Value) Text() string {
 }
 
 // A Path leads through nested objects.
-type Path struct{ escaped string }
+type Path struct{ keys []string }
 
 // PathOf returns the path of the keys, which may contain any character.
-func PathOf(keys ...string) Path {
-	escaped := make([]string, len(keys))
-	for i, key := range keys {
-		escaped[i] = gjson.Escape(key)
-	}
-	return Path{strings.Join(escaped, ".")}
-}
+func PathOf(keys ...string) Path { return Path{slices.Clone(keys)} }
 
-// Get returns the value at the path, which may be absent. Of two equal keys, the first counts.
+// Get returns the value at the path, which may be absent. An object that may have equal keys must be Resolved first.
 func (v Value) Get(p Path) Value {
-	if v.Kind() != Object {
-		return ""
+	text := string(v)
+	for _, key := range p.keys {
+		if text = fromMember(text, key); text == "" {
+			return ""
+		}
 	}
-	return Value(gjson.Get(string(v), p.escaped).Raw)
+	return Value(text[:sizeOfValue(text)])
 }
 
 // All yields the keys and values of an object, or the elements of an array with empty keys.

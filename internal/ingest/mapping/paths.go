@@ -1,0 +1,21 @@
+package mapping
+
+import "slices"
+
+// paths returns the keys of the fields that the mapping names, each once.
+func (m *Mapping) paths() (paths [][]string) {
+	for _, s := range m.Steps {
+		for _, x := range slices.Concat([]*expression{s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.eventID, s.position, s.after}, s.data, s.meta) {
+			if x != nil {
+				paths = append(paths, x.Paths()...)
+			}
+		}
+	}
+	slices.SortFunc(paths, slices.Compare)
+	return slices.CompactFunc(paths, slices.Equal)
+}
+
+// nestedPaths returns those of paths that a record may have as one key with dots.
+func (m *Mapping) nestedPaths() [][]string {
+	return slices.DeleteFunc(m.paths(), func(keys []string) bool { return len(keys) == 1 })
+}
