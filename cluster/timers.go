@@ -14,7 +14,10 @@ import (
 // later, but must do so before the timers run.
 func (r *replica) newTimers() *timers.Timers {
 	cfg := timers.Config{
-		Due: r.machine.Due, Now: func() time.Time { return api.EntryTime(r.machine, r.group.Now()) },
+		Due: func(now time.Time, limit int) ([]fsm.Due, time.Time) {
+			return r.machine.DueBehind(now, limit, r.node.catalog.machine.Horizon())
+		},
+		Now:     func() time.Time { return api.EntryTime(r.machine, r.group.Now()) },
 		Propose: r.proposeDeadlines, Reliable: r.node.clock.Reliable,
 		Failed: func(err error) {
 			r.log.Warn("could not record timeouts and prunes; the node will try again", "error", err)

@@ -41,7 +41,8 @@ type Catalog struct {
 	changes callers.Log
 	notes   notes.Notes
 	// decisions is empty before feature.Triage.
-	decisions decisions
+	decisions  decisions
+	watermarks watermarks
 	// erasures wait for shards, the oldest first. They are replaced, never changed.
 	erasures []*statev1.PendingErasure
 	placing
@@ -78,7 +79,7 @@ func NewCatalog() *Catalog {
 		holders: callers.NewHolders(),
 		reports: reports.New(),
 
-		decisions: newDecisions(),
+		decisions: newDecisions(), watermarks: newWatermarks(),
 	}
 }
 
@@ -149,6 +150,8 @@ func (c *Catalog) applyCommand(cmd *statev1.Command) Result {
 		return c.applyFinishSplit(kind.FinishSplit)
 	case *statev1.Command_MarkDeviations:
 		return c.applyMark(kind.MarkDeviations, cmd.GetPrincipal())
+	case *statev1.Command_SetWatermarks:
+		return c.applyWatermarks(kind.SetWatermarks)
 	case *statev1.Command_BeginMigration:
 		return c.done(kind.BeginMigration.GetVersion(), true)
 	}
@@ -168,7 +171,7 @@ func (c *Catalog) supports(cmd *statev1.Command) bool {
 		*statev1.Command_RaiseFeatureLevel, *statev1.Command_IntroduceSpecification, *statev1.Command_FinishSeal,
 		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote, *statev1.Command_Erase, *statev1.Command_BeginMigration,
 		*statev1.Command_BeginRestore, *statev1.Command_EndRestore, *statev1.Command_RestoreRecords, *statev1.Command_RecordBackup,
-		*statev1.Command_SetShards, *statev1.Command_BeginSplit, *statev1.Command_FinishSplit, *statev1.Command_MarkDeviations,
+		*statev1.Command_SetShards, *statev1.Command_BeginSplit, *statev1.Command_FinishSplit, *statev1.Command_MarkDeviations, *statev1.Command_SetWatermarks,
 		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode, *statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
 		return true
 	}

@@ -170,6 +170,7 @@ func (c *Catalog) applyDeleteSpecification(d *statev1.DeleteSpecification) Resul
 		gone.deleted = true
 		c.specs.Set(&gone)
 	}
+	c.watermarks.forget(d.GetNamespace(), d.GetName())
 	if c.featureLevel >= feature.Triage {
 		c.decisions.Set(&statev1.Decision{Namespace: d.GetNamespace(), Spec: d.GetName(), Time: c.now})
 	}

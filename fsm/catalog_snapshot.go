@@ -32,6 +32,7 @@ func (c *Catalog) Snapshot() Snapshot {
 	stage, placements, nodes, specs := c.stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
 	log := c.reports.Clone()
 	tokens, changes, notes, decided := c.holders.Tokens(), c.changes, c.notes, c.decisions.Copy()
+	marks := c.watermarks.Copy()
 	var models []*catalogModel
 	c.models.Scan(func(m *catalogModel) bool {
 		pinned := *m
@@ -88,6 +89,11 @@ func (c *Catalog) Snapshot() Snapshot {
 			if err := emit(&statev1.Record{Kind: &statev1.Record_Erasure{Erasure: p}}); err != nil {
 				return err
 			}
+		}
+		if err := each(marks, func(w *statev1.Watermark) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Watermark{Watermark: w}})
+		}); err != nil {
+			return err
 		}
 		if err := each(decided, func(d *statev1.Decision) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Decision{Decision: d}})
@@ -147,7 +153,7 @@ func (c *Catalog) Restore(r io.Reader) error {
 	c.shards, c.replicas, c.featureLevel = next.shards, next.replicas, next.featureLevel
 	c.settings, c.reports = next.settings, next.reports
 	c.slots, c.shardOf, c.nodes, c.placements = next.slots, next.shardOf, next.nodes, next.placements
-	c.specs, c.models, c.decisions = next.specs, next.models, next.decisions
+	c.specs, c.models, c.decisions, c.watermarks = next.specs, next.models, next.decisions, next.watermarks
 	c.holders, c.changes, c.holdersChanged = next.holders, next.changes, next.applied
 	c.placing, c.recovery, c.notes = next.placing, next.recovery, next.notes
 	c.erased, c.erasures, c.growth = next.erased, next.erasures, next.growth
@@ -266,6 +272,8 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 		if _, err := b.notes.Keep(kind.Note); err != nil {
 			return err
 		}
+	case *statev1.Record_Watermark:
+		b.watermarks.Set(kind.Watermark)
 	case *statev1.Record_Decision:
 		b.decisions.Set(kind.Decision)
 	case *statev1.Record_Erasure:

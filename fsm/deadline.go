@@ -3,6 +3,7 @@ package fsm
 import (
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -118,20 +119,23 @@ func (p *specState) allows(kind deadlineKind, inst *instance) (d int64, ok bool)
 }
 
 // deadlineOf returns the deadline of an instance, whether it counts now or not. It counts from the last step, or from
-// the end of a later restore.
+// the end of a later restore; see also RuleState.IdleDue.
 func (s *Shard) deadlineOf(kind deadlineKind, inst *instance) (at int64, ok bool) {
 	d, ok := s.spec(inst.spec).allows(kind, inst)
 	if !ok {
 		return 0, false
 	}
+	if due := inst.rules.GetIdleDue(); due != 0 && kind == timeoutDeadline {
+		return due, true
+	}
 	return max(inst.history.at(inst.seq).time, s.restore.ended) + d, true
 }
 
-// pastDeadline reports whether a deadline of the instance counts and the time of the entry is past it.
-func (s *Shard) pastDeadline(kind deadlineKind, inst *instance) (at int64, over bool) {
+// pastDeadline reports whether a deadline of the instance counts and a time is past it.
+func (s *Shard) pastDeadline(kind deadlineKind, inst *instance, now int64) (at int64, over bool) {
 	p := s.spec(inst.spec)
 	at, ok := s.deadlineOf(kind, inst)
-	return at, ok && s.now > at && s.counts(p, kind, inst.state)
+	return at, ok && now > at && s.counts(p, kind, inst.state)
 }
 
 // Due is an instance whose deadline has passed.
@@ -144,6 +148,8 @@ type Due struct {
 	Prune, Held bool
 	// At is the deadline that has passed.
 	At time.Time
+	// until is that of the command.
+	until int64
 }
 
 // Command returns the command that makes the shard act on the deadline. Apply checks the deadline again, by the
@@ -156,7 +162,7 @@ func (d Due) Command() *statev1.Command {
 	if d.Prune {
 		return &statev1.Command{Kind: &statev1.Command_PruneInstance{PruneInstance: &statev1.PruneInstance{Step: d.Ref.Proto()}}}
 	}
-	return &statev1.Command{Kind: &statev1.Command_FireTimeout{FireTimeout: &statev1.FireTimeout{Step: d.Ref.Proto()}}}
+	return &statev1.Command{Kind: &statev1.Command_FireTimeout{FireTimeout: &statev1.FireTimeout{Step: d.Ref.Proto(), Until: d.until}}}
 }
 
 // Due lists up to limit instances whose deadline is strictly before now: held steps first, then timeouts, then
@@ -168,6 +174,28 @@ func (d Due) Command() *statev1.Command {
 func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	return s.due(now, limit, nil)
+}
+
+// DueBehind is Due for the timers of a leader. It leaves out what is not behind a horizon, and what waits for a backlog.
+func (s *Shard) DueBehind(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.due(now, limit, s.backlogs.behind(h, now.UnixNano()))
+}
+
+// Unreported reports whether a deadline or a timeout has passed behind a horizon, and has no report yet.
+func (s *Shard) Unreported(now time.Time, h Horizon) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	d := &deadlineSearch{Shard: s, now: now.UnixNano(), horizon: h, soonest: noDeadline, passed: best[deadline]{limit: 1, compare: deadline.compare}}
+	if err := d.run(); err != nil {
+		s.fail(err)
+	}
+	return slices.ContainsFunc(d.passed.items, func(p deadline) bool { return p.kind != pruneDeadline })
+}
+
+func (s *Shard) due(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
 	if s.restore.loading {
 		return nil, time.Time{}
 	}
@@ -181,7 +209,7 @@ func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 		return true
 	})
 	if len(due) != limit {
-		d := &deadlineSearch{Shard: s, now: at, soonest: soonest, passed: best[deadline]{limit: math.MaxInt, compare: deadline.compare}}
+		d := &deadlineSearch{Shard: s, now: at, horizon: h, soonest: soonest, passed: best[deadline]{limit: math.MaxInt, compare: deadline.compare}}
 		if limit > 0 {
 			d.passed.limit = limit - len(due)
 		}
@@ -191,6 +219,9 @@ func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 		}
 		for _, p := range d.passed.sorted() {
 			due = append(due, Due{Ref: p.ref, Prune: p.kind == pruneDeadline, At: time.Unix(0, p.at)})
+			if until := d.until(p.spec); until < at {
+				due[len(due)-1].until = until
+			}
 		}
 		soonest = d.soonest
 	}
@@ -206,5 +237,8 @@ func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 func (s *Shard) Soonest() (at time.Time, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if s.backlogs.last == s.now && s.soonest != 0 { // they wait anyway, and each entry of a backlog would start a search
+		return time.Unix(0, max(s.soonest, s.now+backlogPause)), s.soonest != noDeadline
+	}
 	return time.Unix(0, s.soonest), s.soonest != noDeadline
 }

@@ -4,7 +4,11 @@ import (
 	"cmp"
 	"math"
 	"strings"
+	"time"
 )
+
+// lookAgain is how soon a deadline that waits for a horizon is worth another search.
+const lookAgain = int64(250 * time.Millisecond)
 
 // deadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
 // at which the instance is still too young to be pruned. The deadline has passed only after that instant.
@@ -26,8 +30,9 @@ func (d deadline) compare(o deadline) int {
 // for each class, and a change of a model need not update any instance.
 type deadlineSearch struct {
 	*Shard
-	now    int64
-	passed best[deadline]
+	now     int64
+	horizon Horizon
+	passed  best[deadline]
 	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
 	soonest int64
 }
@@ -62,6 +67,9 @@ func (d *deadlineSearch) run() (err error) {
 	return nil
 }
 
+// until returns the time before which the deadlines of a version have passed.
+func (d *deadlineSearch) until(key SpecKey) int64 { return min(d.now, d.horizon.Of(key)) }
+
 // matters reports whether a deadline at a time would change the result.
 func (d *deadlineSearch) matters(at int64) bool {
 	return at < d.now || at < d.soonest && len(d.passed.items) == 0
@@ -81,6 +89,10 @@ func (s *Shard) deadlineFrom(p *specState, kind deadlineKind, indexed int64) int
 func (d *deadlineSearch) note(found deadline) {
 	if found.at >= d.now {
 		d.soonest = min(d.soonest, found.at)
+		return
+	}
+	if found.at >= d.until(found.spec) { // nobody knows when its source will have come so far
+		d.soonest = min(d.soonest, d.now+lookAgain)
 		return
 	}
 	if found.kind == ruleDeadline {
@@ -107,7 +119,7 @@ func (d *deadlineSearch) readClass(c *class, kind deadlineKind) error {
 		at := d.deadlineFrom(p, kind, in.at)
 		d.note(deadline{kind, c.spec, state, at, StepRef{key, in.incarnation, in.seq}})
 		first, found = min(first, in.at), found+1
-		return at < d.now && found < d.passed.limit
+		return at < d.until(c.spec) && found < d.passed.limit
 	})
 	if err == nil {
 		floor.Store(first) // the next checkpoint lowers it for the records that were passed over as changed

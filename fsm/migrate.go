@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
@@ -157,7 +158,7 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 				m.Stays = staysLevel
 			}
 			if m.Stays == "" {
-				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.spec(rec.spec), to))
+				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.spec(rec.spec), to), min(cmp.Or(c.GetUntil(), s.now), s.now))
 				m.Expired, m.PruneBlocked = s.pruning(s.record(rec.key).live)
 			}
 		}
@@ -176,11 +177,10 @@ func (c ruleChanges) of(from, to *specState) *rules.Change {
 	return c[from.key.Version]
 }
 
-// migrate moves an instance to another version.
-func (s *Shard) migrate(rec *record, to *specState, change *rules.Change) (unchecked, overdue bool) {
+// migrate moves an instance to another version. Deadlines before now have passed.
+func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now int64) (unchecked, overdue bool) {
 	// What is due by the old version is reported, even if the leader's timer has not come to it yet.
-	s.applyFire(&statev1.FireTimeout{Step: rec.live.ref(rec.key).Proto()})
-	rec = s.record(rec.key)
+	s.fire(rec, now)
 	from, old := s.spec(rec.spec), rec.live
 	next := rec.copy()
 	in := next.live
@@ -194,7 +194,8 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change) (unche
 		s.migrationWork += in.history.len()
 	}
 	m := change.Migrate(rules.Past{
-		State: old.rules, Version: from.key.Version, First: in.history.first, Last: in.seq, Now: old.clock(s.now),
+		State: old.rules, Version: from.key.Version, First: in.history.first, Last: in.seq, Now: old.clock(now),
+		Unseen: s.unseenBy(rec, to), KeepsFindings: s.level >= feature.EventTime,
 		SameTimeout: change.SameTimeout(in.state, s.idleLimit(from, in.state) == s.idleLimit(to, in.state)),
 		Step: func(seq uint64) *rules.Step {
 			st := in.history.at(seq)
@@ -203,12 +204,26 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change) (unche
 	}, maxInstanceWork)
 	in.rules = m.State
 	s.migrationWork += m.Work + in.history.len()/8
-	in.timedOut = 0
-	if _, over := s.pastDeadline(timeoutDeadline, in); over || old.timedOut == in.seq && s.sameIdle(from, to, in) {
+	if in.timedOut = 0; s.level >= feature.EventTime {
+		s.beginIdle(to, in)
+	}
+	if _, over := s.pastDeadline(timeoutDeadline, in, now); over || old.timedOut == in.seq && s.sameIdle(from, to, in) {
 		in.timedOut = in.seq
 	}
 	s.put(next)
 	return m.Unchecked, m.Overdue || in.timedOut > old.timedOut
+}
+
+// unseenBy returns rules.Past.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.
+func (s *Shard) unseenBy(rec *record, to *specState) func(action string) bool {
+	if s.level < feature.Adoption {
+		return nil
+	}
+	return func(action string) bool {
+		lacks := func(e era) bool { return !e.spec.table().HasAction(action) }
+		return (lacks(era{spec: s.spec(rec.spec)}) || slices.ContainsFunc(s.erasOf(rec), lacks)) &&
+			to.gapBetween(to.definition.GetInitialState(), rec.live.state).mayHave(action)
+	}
 }
 
 // pruning returns the fields Expired and PruneBlocked of a Move.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -178,6 +179,9 @@ func (s *Shard) observe(key Key, rec *record, c *statev1.Step, req request) Resu
 	case in == nil:
 		return s.storeNoStep(key, rec, c, req, effectSkipped)
 	case o.GetMode() == statev1.Observation_MODE_FORGET:
+		if s.level >= feature.EventTime { // what was due by then may still wait for a watermark
+			s.fire(rec, cmp.Or(req.eventTime, req.arrived))
+		}
 		return s.storeNoStep(key, rec, c, req, effectForgotten)
 	}
 	p := s.spec(in.spec)
@@ -200,6 +204,8 @@ func (s *Shard) observe(key Key, rec *record, c *statev1.Step, req request) Resu
 type planned struct {
 	t    model.Transition
 	kind stepKind
+	// adoption is set for an adopting step, from feature.Adoption on.
+	adoption *adoption
 }
 
 // planSteps returns the steps that an observation means for an instance in a state. The shard will refuse none of them.
@@ -210,14 +216,14 @@ func (s *Shard) planSteps(key Key, p *specState, state string, c *statev1.Step) 
 	case statev1.Observation_MODE_SNAPSHOT:
 		return nil, nil
 	case statev1.Observation_MODE_RESYNC:
-		return []planned{{model.Transition{From: state, Action: spec.Resync, To: t.To}, stepResynced}}, nil
+		return []planned{{t: model.Transition{From: state, Action: spec.Resync, To: t.To}, kind: stepResynced}}, nil
 	case statev1.Observation_MODE_BEGINS:
-		if !p.beginsBy(t.Action) {
+		if !p.beginsBy(t.Action) && (s.level < feature.Adoption || !p.wrongFirst(t.Action, t.To)) {
 			t.Action, t.To = "", cmp.Or(t.To, p.definition.GetInitialState(), state)
 		}
 	}
 	if t.From != state {
-		steps = append(steps, planned{model.Transition{From: state, Action: spec.Missed, To: t.From}, stepMissed})
+		steps = append(steps, planned{t: model.Transition{From: state, Action: spec.Missed, To: t.From}, kind: stepMissed})
 	}
 	kind := stepReported
 	switch {
@@ -230,12 +236,7 @@ func (s *Shard) planSteps(key Key, p *specState, state string, c *statev1.Step) 
 			return nil, err
 		}
 	}
-	return append(steps, planned{t, kind}), s.roomToLearn(p, t, kind)
-}
-
-// beginsBy reports whether an action can be the first step of an instance.
-func (p *specState) beginsBy(action string) bool {
-	return action != "" && p.table().Enables(p.definition.GetInitialState(), action)
+	return append(steps, planned{t: t, kind: kind}), s.roomToLearn(p, t, kind)
 }
 
 // beginObserved begins or adopts the instance of an observation.
@@ -249,6 +250,13 @@ func (s *Shard) beginObserved(key Key, rec *record, c *statev1.Step, req request
 		return Result{Err: err}
 	}
 	first, continues := p.firstObserved(c)
+	var ended string
+	if s.level >= feature.Adoption {
+		if rec != nil && rec.spec.Name == p.key.Name && o.GetMode() == statev1.Observation_MODE_ADOPT && p.hasState(rec.ended) {
+			ended = rec.ended
+		}
+		first, continues = p.firstJudged(c, ended)
+	}
 	switch {
 	case first.t.To == "" && first.kind == stepAdopted:
 		return s.storeNoStep(key, rec, c, req, effectSkipped)
@@ -264,6 +272,9 @@ func (s *Shard) beginObserved(key Key, rec *record, c *statev1.Step, req request
 	if err != nil {
 		return Result{Err: err}
 	}
+	if ended != "" && len(rest) == 0 {
+		return s.storeNoStep(key, rec, c, req, effectUnchanged)
+	}
 	next := s.nextRecord(key, rec, p, rules.Data(o.GetMeta()).Map(), o.GetEventClock())
 	next.live.initRequest, next.live.initHash = req.id, req.hash
 	if req.effect, req.cause = effectBegan, 0; first.kind == stepAdopted {
@@ -274,28 +285,17 @@ func (s *Shard) beginObserved(key Key, rec *record, c *statev1.Step, req request
 	return res
 }
 
-// firstObserved returns the first step of an instance that an observation begins or adopts. It has no state if there is no
-// telling which. continues is set if the observation may have a step from there.
-func (p *specState) firstObserved(c *statev1.Step) (first planned, continues bool) {
-	switch o := c.GetObservation(); {
-	case o.GetMode() == statev1.Observation_MODE_BEGINS && p.beginsBy(c.GetAction()):
-		return planned{t: model.Init(p.definition.GetInitialState())}, true
-	case o.GetMode() == statev1.Observation_MODE_BEGINS:
-		return planned{t: model.Init(cmp.Or(c.GetToState(), p.definition.GetInitialState()))}, false
-	default:
-		return planned{model.Init(cmp.Or(o.GetFromState(), c.GetToState(), p.table().OnlyTarget(c.GetAction()))), stepAdopted}, o.GetFromState() != ""
-	}
-}
-
-// storeSteps stores the one or two steps of an observation in a record that the caller owns. The last step has the data and
+// storeSteps stores the steps of an observation in a record that the caller owns. The last step has the data and
 // the request id, and the response is about it.
 func (s *Shard) storeSteps(rec *record, p *specState, steps []planned, req request) Result {
-	if len(steps) == 2 {
-		s.storeStep(rec, p, steps[0].t, request{kind: req.kind, step: steps[0].kind, admitted: true, given: given{eventTime: req.eventTime}, arrived: req.arrived})
+	for _, st := range steps[:len(steps)-1] {
+		s.storeStep(rec, p, st.t, request{
+			kind: req.kind, step: st.kind, admitted: true, given: given{eventTime: req.eventTime}, arrived: req.arrived, adoption: st.adoption, sourced: req.sourced, fromLog: req.fromLog,
+		})
 		req.afterForbidden = p.conformanceAlone(rec.live.history.at(rec.live.seq)) == conformance.Forbidden
 	}
 	last := steps[len(steps)-1]
-	req.step, req.admitted = last.kind, true
+	req.step, req.adoption, req.admitted = last.kind, last.adoption, true
 	return s.storeStep(rec, p, last.t, req)
 }
 

@@ -86,9 +86,6 @@ func (s *Shard) ruleOnJump(p *specState, in *instance, t model.Transition, req r
 	return r
 }
 
-// maxGaps bounds derived.gaps.
-const maxGaps = 1024
-
 // gap is what an instance may have done between two states.
 type gap struct {
 	actions []string
@@ -96,16 +93,10 @@ type gap struct {
 }
 
 func (p *specState) gapBetween(from, to string) gap {
-	d, key := p.derived, [2]string{from, to}
-	g, ok := d.gaps[key]
-	if !ok {
-		if d.gaps == nil || len(d.gaps) == maxGaps {
-			d.gaps = map[[2]string]gap{}
-		}
+	return remembered(&p.derived.gaps, [2]string{from, to}, func() (g gap) {
 		g.actions, g.known = p.table().Meanwhile(from, to)
-		d.gaps[key] = g
-	}
-	return g
+		return g
+	})
 }
 
 // mayHave reports whether the instance may have taken an action in the gap.

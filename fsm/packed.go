@@ -29,7 +29,7 @@ const (
 	// packedInit is set when the first request of the window began the live incarnation.
 	packedInit
 	packedTrail
-	// packedRare is set for a record with lost steps or earlier versions.
+	// packedRare is set for a record with lost steps, earlier versions, or the state in which it ended.
 	packedRare
 	packedRules
 	// packedAhead is set if the window has forgotten requests of fast clocks.
@@ -55,7 +55,7 @@ const (
 // pack returns the packed form of a record without its key.
 func (p *packer) pack(r *record) string {
 	in := r.live
-	flags, first := byte(flagIf(len(r.lost)+len(r.earlier) > 0, packedRare)|flagIf(len(r.window.Ahead()) > 0, packedAhead)), &requests.Request{}
+	flags, first := byte(flagIf(len(r.lost)+len(r.earlier)+len(r.ended) > 0, packedRare)|flagIf(len(r.window.Ahead()) > 0, packedAhead)), &requests.Request{}
 	if r.window.Len() > 0 {
 		first = r.window.At(0)
 	}
@@ -81,7 +81,7 @@ func (p *packer) pack(r *record) string {
 		b = packObserved(b, r, r.lastChange())
 	}
 	if flags&packedRare != 0 {
-		b, _ = proto.MarshalOptions{}.MarshalAppend(b, &statev1.InstanceRecord{Lost: r.lost, Earlier: r.earlier}) // never fails
+		b, _ = proto.MarshalOptions{}.MarshalAppend(b, &statev1.InstanceRecord{Lost: r.lost, Earlier: r.earlier, State: r.ended}) // never fails
 	}
 	p.buf = b
 	return string(b)
@@ -364,7 +364,7 @@ func unpackRest(u *unpacker, r *record, flags byte) {
 	if flags&packedRare != 0 {
 		rest := &statev1.InstanceRecord{}
 		_ = proto.Unmarshal([]byte(u.data), rest) // never fails: pack has encoded it
-		r.lost = rest.GetLost()
+		r.lost, r.ended = rest.GetLost(), rest.GetState()
 		r.setEarlier(rest.GetEarlier())
 	}
 }

@@ -59,6 +59,9 @@ func (r *record) filing(class uint32) filing {
 	if due, ok := rules.Next(in.rules); ok {
 		f.due = due
 	}
+	if due := in.rules.GetIdleDue(); due != 0 && in.timedOut != in.seq {
+		f.due = min(f.due, due)
+	}
 	return f
 }
 

@@ -96,6 +96,7 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
 	c.specs.Clear()
 	c.models.Clear()
 	c.decisions.Clear()
+	c.watermarks.Clear()
 	c.settings = SettingsOf(next.GetSettings())
 	c.reports.Retain(c.settings.ReportRetention)
 	c.now = max(c.now, min(next.GetTimeUnixNano(), maxTime))
@@ -130,6 +131,7 @@ func (c *Catalog) applyEndRestore(e *statev1.EndRestore) Result {
 		c.specs.Clear()
 		c.models.Clear()
 		c.decisions.Clear()
+		c.watermarks.Clear()
 	}
 	if c.level >= feature.Triage {
 		c.noteOldDeletions()

@@ -10,19 +10,33 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// checkRules applies rules and timeouts of states to the step that was just added to an instance.
-func (s *Shard) checkRules(p *specState, key Key, in *instance, req *request) {
+// checkRules applies rules and timeouts of states to the step that was just added to an instance. It returns rules.Result.Impossible.
+func (s *Shard) checkRules(p *specState, key Key, in *instance, req *request) (impossible bool) {
 	s.checked = s.ruleStep(p, in, in.seq, req)
-	s.takeResult(p, key, in, p.ruleSet.Check(in.rules, &s.checked))
+	res := p.ruleSet.Check(in.rules, &s.checked)
+	s.takeResult(p, key, in, res)
 	if in.rules.GetEventClock() && req.quietUntil != 0 {
+		in.rules.LogEnded = s.level >= feature.EventTime
 		s.takeResult(p, key, in, p.ruleSet.Expire(in.rules, req.quietUntil))
 	}
+	return res.Impossible
+}
+
+// inDoubt returns the actions that a step may have had, if it names only its state and there are several.
+func (s *Shard) inDoubt(p *specState, st *step) []string {
+	if st.kind == stepInferred && s.level >= feature.Adoption {
+		if actions := p.actionsBetween(st.t.From, st.t.To); len(actions) > 1 {
+			return actions
+		}
+	}
+	return nil
 }
 
 // ruleStep returns a step of the history as rules see it.
@@ -30,10 +44,19 @@ func (s *Shard) ruleStep(p *specState, in *instance, seq uint64, req *request) r
 	kept := in.history.at(seq)
 	st := rules.Step{
 		Seq: seq, From: kept.t.From, Action: kept.t.Action, To: kept.t.To, Now: kept.time, Arrived: req.arrived, EventTime: req.eventTime,
-		Data: req.data, Meta: in.meta, MissingCauses: req.missing,
+		Data: req.data, Meta: in.meta, MissingCauses: req.missing, Maybe: s.inDoubt(p, kept), ByEvents: s.level >= feature.EventTime, WentLive: req.wentLive,
 	}
+	st.Sourced = st.ByEvents && req.sourced
 	if kept.kind.afterGap() {
 		from, to := st.From, st.To
+		if s.level >= feature.Adoption {
+			if st.Ahead = p.ahead(to).mayHave; kept.kind == stepAdopted {
+				from = p.definition.GetInitialState()
+			}
+		}
+		if a := req.adoption; a != nil {
+			to, st.Maybe, st.WholePast = a.past, a.maybe, true
+		}
 		st.Gap = func(action string) bool { return p.gapBetween(from, to).mayHave(action) }
 	}
 	if in.rules.GetEventClock() {
@@ -51,17 +74,16 @@ func (s *Shard) idleLimit(p *specState, state string) int64 {
 	return 0
 }
 
-// expireRules reports the deadlines of rules and states that have passed, and returns the changed record.
-func (s *Shard) expireRules(rec *record) *record { return s.expireRulesAt(rec, s.now) }
-
 // prolongQuiet applies the quiet_until of a repeated step that is still the last one: a log may have grown since its first replay.
 func (s *Shard) prolongQuiet(rec *record, first Result, until int64) {
 	res, stored := first.Value.(*StepResult)
 	if in := rec.live; stored && until != 0 && in != nil && in.rules.GetEventClock() && res.Ref.Incarnation == in.incarnation && res.Ref.Seq == in.seq {
+		in.rules.LogEnded = s.level >= feature.EventTime
 		s.expireRulesAt(rec, until)
 	}
 }
 
+// expireRulesAt reports the deadlines of rules and states that have passed, and returns the changed record.
 func (s *Shard) expireRulesAt(rec *record, now int64) *record {
 	p := s.spec(rec.spec)
 	s.takeResult(p, rec.key, rec.live, p.ruleSet.Expire(rec.live.rules, now))
@@ -142,20 +164,33 @@ func rejectsRule(p *typesv1.ErrorPolicy) bool {
 
 // withdrawTimeout withdraws the transition timeout of an instance if the step that is about to be added was in time, or
 // stands for steps that may have been.
-func (s *Shard) withdrawTimeout(p *specState, key Key, in *instance, req *request) {
-	if s.level < LevelRules || in.timedOut != in.seq || !in.history.has(in.seq) || req.eventTime == 0 && !req.step.afterGap() {
+func (s *Shard) withdrawTimeout(p *specState, rec *record, req *request) {
+	key, in, byEvents := rec.key, rec.live, s.level >= feature.EventTime
+	migrated := byEvents && in.seq == in.migrated
+	if s.level < LevelRules || in.timedOut != in.seq && !migrated || !in.history.has(in.seq) || req.eventTime == 0 && !req.step.afterGap() {
 		return
 	}
-	last, within := in.history.at(in.seq), time.Duration(p.rules.timeout)
+	last := in.history.at(in.seq)
 	if in.seq == in.migrated && !last.timedOut { // the migration did not report it
 		return
 	}
-	if !req.step.afterGap() && time.Unix(0, req.eventTime).Sub(time.Unix(0, cmp.Or(last.eventTime, last.time))) > within {
+	if in.timedOut != in.seq { // an earlier version has reported it
+		p, _ = s.erasOf(rec).at(in.seq, p, nil)
+		if p.rules.timeout == 0 || slices.ContainsFunc(last.findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout }) {
+			return
+		}
+	}
+	within := time.Duration(p.rules.timeout)
+	met, _, due := s.idleMet(in, p.rules.timeout, req)
+	if !byEvents {
+		met = time.Unix(0, req.eventTime).Sub(time.Unix(0, cmp.Or(last.eventTime, last.time))) <= within
+	}
+	if !met && !req.step.afterGap() {
 		return
 	}
 	f := &typesv1.Finding{
 		Kind: rules.Timeout, Seq: in.seq, Action: last.t.Action, Key: []string{in.state}, Withdrawn: true,
-		Within: durationpb.New(within), Deadline: timestamppb.New(time.Unix(0, last.time).Add(within)),
+		Within: durationpb.New(within), Deadline: timestamppb.New(time.Unix(0, due)),
 	}
 	if req.step.afterGap() {
 		f.Reason = typesv1.UncheckedReason_UNCHECKED_REASON_NO_TOTALS

@@ -55,7 +55,8 @@ type Shard struct {
 	// marks stand for the positions of identifiers that are gone.
 	marks sourceMarks
 	// soonest is the earliest deadline that the last entry may have added.
-	soonest int64
+	soonest  int64
+	backlogs backlogs
 	// live counts the records that have an instance.
 	live int
 	// unread is set while no caller waits for the results of the entry. Like answers, it belongs to the goroutine that
@@ -108,6 +109,8 @@ type record struct {
 	lost []*statev1.LostStepRecord
 	// earlier has the versions from which the last instance was migrated. It is replaced, never changed.
 	earlier []*statev1.EarlierVersion
+	// ended is the state in which an instance of a source was pruned. Its next record is judged from there.
+	ended string
 	// positions outlive the instance, like the window.
 	positions *positions
 	// cached is the place of the record in the cache. It is nil for a new record.

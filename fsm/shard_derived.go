@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -22,8 +23,27 @@ type derived struct {
 
 	// forbidding has the judgements that forbidden steps share, by reason. It belongs to the goroutine that calls Apply.
 	forbidding map[string]*typesv1.Judgement
-	// gaps has results of gapBetween. It belongs to that goroutine too.
-	gaps map[[2]string]gap
+	// These have results of gapBetween, waysOf, actionsBetween and ahead. They belong to that goroutine too.
+	gaps    map[[2]string]gap
+	ways    map[[2]string][]model.Transition
+	between map[[2]string][]string
+	ahead   map[string]gap
+}
+
+// maxRemembered bounds each map of remembered.
+const maxRemembered = 1024
+
+// remembered returns what compute has returned for a key, or calls it.
+func remembered[K comparable, V any](known *map[K]V, key K, compute func() V) V {
+	v, ok := (*known)[key]
+	if !ok {
+		if *known == nil || len(*known) == maxRemembered {
+			*known = map[K]V{}
+		}
+		v = compute()
+		(*known)[key] = v
+	}
+	return v
 }
 
 // differences counts the transitions that only the specification has, and those that only the model has.

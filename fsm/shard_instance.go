@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -132,7 +133,8 @@ func (s *Shard) takeStep(key Key, rec *record, c *statev1.Step, req request) Res
 func stepRequest(c *statev1.Step, body requests.Body, follows causes, arrived int64) request {
 	return request{
 		id: c.GetRequestId(), kind: requests.Step, hash: body.Hash, given: givenBy(c), cause: follows.last, missing: follows.missing,
-		arrived: arrived, quietUntil: c.GetQuietUntil(),
+		arrived: arrived, quietUntil: c.GetQuietUntil(), sourced: c.GetObservation().GetPosition() != nil,
+		fromLog: c.GetQuietUntil() != 0 || c.GetExpectedSeq() != 0 || c.GetObservation().GetEventClock(),
 	}
 }
 
@@ -151,6 +153,11 @@ type request struct {
 	missing []string
 	// arrived is before the time of the entry for a step that was held. quietUntil is that of the command.
 	arrived, quietUntil int64
+	// sourced is set for a step with a position, fromLog for one that is sent as a replay does.
+	sourced, fromLog bool
+	// wentLive is set if the step has taken its instance off the event clock.
+	wentLive bool
+	adoption *adoption
 }
 
 // storeStep stores a step in the record next. If storeStep refuses the step, it has not
@@ -167,12 +174,25 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 		return Result{Err: err}
 	}
 	r.time, r.given, r.kind = s.now, req.given, req.step
-	s.withdrawTimeout(sp, next.key, inst, &req)
+	byEvents, impossible := s.level >= feature.EventTime, false
+	if byEvents {
+		impossible = s.endIdle(sp, next.key, inst, &req)
+	}
+	if s.withdrawTimeout(sp, next, &req); byEvents {
+		req.wentLive = inst.goLive(&req)
+	}
 	inst.seq++
 	inst.state = r.t.To
 	inst.history.append(r.step, historyLimit(sp.definition))
-	if sp.ruleSet.Concerns(inst.rules, t.Action, t.To) || req.step.afterGap() && sp.ruleSet.Len() > 0 {
-		s.checkRules(sp, next.key, inst, &req)
+	if sp.ruleSet.Concerns(inst.rules, t.Action, t.To) || sp.ruleSet.Len() > 0 && (req.step.afterGap() || len(s.inDoubt(sp, &r.step)) > 0) {
+		impossible = s.checkRules(sp, next.key, inst, &req) || impossible
+	}
+	if byEvents && (inst.rules != nil || req.eventTime != 0) {
+		s.beginIdle(sp, inst)
+		s.backlogs.note(inst, s.now)
+	}
+	if impossible {
+		s.countImpossible(next.key, inst)
 	}
 	found := s.advanceRun(sp, inst, r.leaves)
 	s.forbidByRun(sp, inst, inst.seq)

@@ -287,6 +287,9 @@ func restoreDeviation(d *statev1.DeviationRecord) *deviation {
 // restoreInstance overwrites the lists of spare, unless that is nil.
 func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
 	rec := &record{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), lost: r.GetLost(), positions: restorePositions(r.GetPositions())}
+	if !r.GetLive() {
+		rec.ended = r.GetState()
+	}
 	steps := history{first: r.GetFirstKept()}
 	if spare != nil {
 		rec.window, steps.steps = spare.window.Recycled(), spare.live.history.steps.Recycled()

@@ -1,8 +1,10 @@
 package fsm
 
 import (
+	"cmp"
 	"time"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -36,35 +38,46 @@ func (s *Shard) lastStep(ref StepRef) *record {
 // applyFire reports, once for each step, that an instance has stayed in its state for too long. All inputs of
 // the decision are replicated: the time of the entry, the last step, and the model at this index.
 func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
-	ref := StepRefOf(c.GetStep())
-	res := &TimeoutResult{Ref: ref}
-	rec := s.lastStep(ref)
-	if rec == nil {
-		return Result{Value: res}
+	res := &TimeoutResult{Ref: StepRefOf(c.GetStep())}
+	if rec := s.lastStep(res.Ref); rec != nil {
+		res.Fired = s.fire(rec, cmp.Or(c.GetUntil(), s.now))
 	}
-	if due, ok := rules.Next(rec.live.rules); ok && due < s.now {
-		rec, res.Fired = s.expireRules(rec), true
+	return Result{Value: res}
+}
+
+// fire reports the deadlines and the timeout of an instance that are before a time and before the entry, and whether there were any.
+func (s *Shard) fire(rec *record, until int64) (fired bool) {
+	in, until := rec.live, min(until, s.now)
+	if due, ok := rules.Next(in.rules); ok && due < until {
+		s.expireRulesAt(rec, until)
+		fired = true
 	}
-	at, over := s.pastDeadline(timeoutDeadline, rec.live)
-	if !over {
-		return Result{Value: res}
+	if at, over := s.pastDeadline(timeoutDeadline, in, until); over {
+		s.reportTimeout(rec.key, in, at)
+		s.put(rec)
+		return true
 	}
-	live := rec.live
-	live.timedOut = ref.Seq
+	if due := in.rules.GetIdleDue(); due != 0 && due < until && in.timedOut != in.seq { // it does not count now, and the usual index has it if it ever does
+		in.rules.IdleDue = 0
+		s.put(rec)
+	}
+	return fired
+}
+
+// reportTimeout reports the transition timeout after the last step of an instance. The caller must put the record.
+func (s *Shard) reportTimeout(key Key, in *instance, at int64) {
+	in.timedOut = in.seq
 	if s.level >= LevelLookup {
-		last := *live.history.at(ref.Seq)
+		last := *in.history.at(in.seq)
 		last.timedOut = true
-		live.history.set(ref.Seq, last)
+		in.history.set(in.seq, last)
 		s.reports.SeparateTimeouts()
 	}
-	s.activityOf(live.spec).Timeouts++
-	s.put(rec)
-	res.Fired = true
+	s.activityOf(in.spec).Timeouts++
 	s.report(&statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_TIMEOUT, Spec: live.spec.Proto(), Step: ref.Proto(), Transition: transitionProto(*live.history.at(ref.Seq).t),
-		State: live.state, Deadline: at, Rejected: rejectsTimeout(s.spec(live.spec).definition.GetErrorPolicy()),
+		Kind: typesv1.ReportKind_REPORT_KIND_TIMEOUT, Spec: in.spec.Proto(), Step: in.ref(key).Proto(), Transition: transitionProto(*in.history.at(in.seq).t),
+		State: in.state, Deadline: at, Rejected: rejectsTimeout(s.spec(in.spec).definition.GetErrorPolicy()),
 	})
-	return Result{Value: res}
 }
 
 // rejectsTimeout applies the error policy, which rejects timeouts by default.
@@ -81,7 +94,7 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 	if rec == nil {
 		return Result{Value: res}
 	}
-	at, over := s.pastDeadline(pruneDeadline, rec.live)
+	at, over := s.pastDeadline(pruneDeadline, rec.live, s.now)
 	if !over {
 		return Result{Value: res}
 	}
@@ -90,7 +103,9 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 		Kind: typesv1.ReportKind_REPORT_KIND_PRUNED, Spec: rec.spec.Proto(), Step: ref.Proto(), Transition: transitionProto(*rec.live.history.at(ref.Seq).t),
 		State: rec.live.state, Deadline: at,
 	})
-	s.keepInit(rec, &rec.window)
+	if s.keepInit(rec, &rec.window); s.level >= feature.Adoption && rec.positions != nil {
+		rec.ended = rec.live.state
+	}
 	rec.live, rec.lost, rec.deletedAt = nil, nil, s.now
 	s.live--
 	s.put(rec)
@@ -103,6 +118,8 @@ func (s *Shard) addDeadlines(v *InstanceView, inst *instance) *InstanceView {
 	v.TimedOut = inst.timedOut == inst.seq
 	if at, ok := s.deadlineOf(timeoutDeadline, inst); ok && s.counts(p, timeoutDeadline, inst.state) {
 		v.Deadline = time.Unix(0, at)
+	} else if due := inst.rules.GetIdleDue(); v.TimedOut && due != 0 {
+		v.Deadline = time.Unix(0, due)
 	} else if v.TimedOut {
 		v.Deadline = v.UpdatedAt.Add(time.Duration(p.rules.timeout))
 	}

@@ -139,7 +139,7 @@ func (t *Trial) try(old stored) (Tried, error) {
 				step.To = to
 			}
 		}
-		req := request{step: kind, given: st.given, arrived: st.time, cause: st.judgement.GetCauseSeq(), missing: st.judgement.GetMissingCauses()}
+		req := request{step: kind, given: st.given, arrived: st.time, fromLog: true, cause: st.judgement.GetCauseSeq(), missing: st.judgement.GetMissingCauses()}
 		if s.storeStep(rec, t.spec, step, req).Err != nil { // the model is full
 			break
 		}
@@ -187,7 +187,7 @@ func (t *Trial) advance(rec *record, now, restored int64) {
 	if s.now, s.restore.ended = now, restored; now <= restored {
 		s.restore.ended = 0
 	}
-	s.applyFire(&statev1.FireTimeout{Step: rec.live.ref(rec.key).Proto()})
+	s.fire(rec, now)
 }
 
 // target returns the state for a step that names none.

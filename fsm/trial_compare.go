@@ -115,12 +115,31 @@ type comparison struct {
 	was, now  judged
 	found     []Difference
 	undecided bool
+	// reinferred is set if a step of the instance that names only its state would get other actions.
+	reinferred bool
+}
+
+// SameRule reports whether a rule is unchanged, and would see the same actions.
+func (c *comparison) SameRule(name string) bool { return !c.reinferred && c.Change.SameRule(name) }
+
+// reinferred reports whether a step that names only its state may have had other actions in the replay.
+func reinferred(old, replay *InstanceView) bool {
+	for seq := old.FirstKept; seq <= old.Seq; seq++ {
+		if st := old.history.at(seq); st.kind == stepInferred {
+			was, _ := old.eras.at(seq, old.spec, nil)
+			if !slices.Equal(was.table().ActionsBetween(st.t.From, st.t.To), replay.spec.actionsBetween(st.t.From, st.t.To)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // compare adds the differences between a stored history and its replay.
 func (t *Trial) compare(res *Tried, old, replay *InstanceView) {
+	again := t.spec.ruleSet.Len() > 0 && reinferred(old, replay)
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
-		c := comparison{was: judgedAt(old, seq), now: judgedAt(replay, seq)}
+		c := comparison{was: judgedAt(old, seq), now: judgedAt(replay, seq), reinferred: again}
 		c.Change = t.changes.of(c.was.spec, t.spec)
 		// A learned model relies on the run, which proves little without its beginning, and nothing after its first violation.
 		c.conformance(!t.shard.looksUp(t.spec) && (res.Cut || replay.trail.foundBy(seq-1) != nil))

@@ -83,6 +83,9 @@ http:
       body: "*"
     - selector: spex.v1.ModelService.ListDeviations
       get: /v1/namespaces/{namespace}/deviations
+    - selector: spex.v1.SourceService.SetWatermark
+      post: /v1/namespaces/{namespace}/watermarks
+      body: "*"
     - selector: spex.v1.TriageService.MarkDeviations
       post: /v1/namespaces/{namespace}/deviations:mark
       body: "*"

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/cluster/timers"
+	"github.com/spexio/spex/fsm"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -15,7 +16,8 @@ const choresEvery = time.Second
 // newTimers returns the loop that records timeouts and prunes, which is that of a server.
 func (e *engine) newTimers() *timers.Timers {
 	return timers.New(timers.Config{
-		Due: e.shard.Due, Now: e.clock, Reliable: func() bool { return true },
+		Due: func(now time.Time, limit int) ([]fsm.Due, time.Time) { return e.shard.DueBehind(now, limit, nil) },
+		Now: e.clock, Reliable: func() bool { return true },
 		Propose: func(ctx context.Context, cmds []*statev1.Command) (effect bool, err error) {
 			for _, cmd := range cmds {
 				value, err := e.write(ctx, cmd)

@@ -48,6 +48,7 @@ var jsonCommands = []jsonSection{
 	{"log info", "logs.LogInfoJSON", ""},
 	{"log check", "logs.LogCheckJSON", ""},
 	{"replay", "logs.ReplayJSON", ""},
+	{"ingest release", "ingest.releasedJSON", ""},
 	{"ingest drop-slot", "ingest.droppedSlotsJSON", ""},
 	{"check", "compare.checkJSON", ""},
 	{"diff", "compare.reportJSON", ""},

@@ -95,6 +95,12 @@ const (
 	Ledger = 9
 	// Triage: the catalog keeps the states of deviations, and when a specification was deleted.
 	Triage = 9
+	// EventTime: deadlines and timeouts count from event times, and pass behind the watermarks of sources. An impossible time excuses
+	// nothing, a late step withdraws findings from before a migration, and a replayed instance can go on live.
+	EventTime = 9
+	// Adoption: the record that adopts an instance is judged, also against the state in which it was pruned. Totals are unknown only
+	// where unseen steps may have changed them, and a rule is unchecked where the action of a step is in doubt.
+	Adoption = 9
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -44,6 +44,10 @@ type Options struct {
 	// Cluster stores the steps, in Namespace.
 	Cluster   Cluster
 	Namespace string
+	// SetWatermark is that of the client. With nil, deadlines do not wait for the source.
+	SetWatermark func(context.Context, *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
+	// MoreFollows keeps deadlines waiting at the end of the input.
+	MoreFollows bool
 	// Look, in the place of Cluster, gets each step, and the source confirms nothing. Its error ends the run.
 	Look func(source.Place, *spexv1.TransitionRequest) error
 }
@@ -51,8 +55,9 @@ type Options struct {
 // A Pipeline is one run of a mapping. Counts and Ready may be called concurrently with Run.
 type Pipeline struct {
 	Options
-	source source.Source
-	queue  *queue
+	source   source.Source
+	queue    *queue
+	progress *progress
 	// clusterID is known before the source begins to read.
 	clusterID string
 	// recognised is when the cluster last had that id.
@@ -137,6 +142,7 @@ func (p *Pipeline) run(ctx context.Context) error {
 		}
 	})
 	running.Go(func() { p.watch(p.failed) })
+	p.progress = &progress{}
 	if p.Look == nil {
 		if err := p.awaitCluster(reading); err != nil || reading.Err() != nil {
 			return err
@@ -146,7 +152,14 @@ func (p *Pipeline) run(ctx context.Context) error {
 			running.Go(func() { p.send(p.failed, i) })
 		}
 	}
+	mark := watermark{Pipeline: p}
+	var marking sync.WaitGroup
+	if p.SetWatermark != nil {
+		mark.begin(reading)
+		marking.Go(func() { mark.keep(reading) })
+	}
 	err := p.source.Read(reading, sink{p})
+	whole := err == nil && reading.Err() == nil
 	if err != nil {
 		if reading.Err() != nil && errors.Is(err, reading.Err()) {
 			err = nil
@@ -154,6 +167,9 @@ func (p *Pipeline) run(ctx context.Context) error {
 		stop()
 	}
 	flushed := sink{p}.Flush(p.failed)
+	stop()
+	marking.Wait()
+	ended := mark.end(context.WithoutCancel(ctx), whole && flushed == nil && context.Cause(p.failed) == nil && !p.MoreFollows)
 	p.warnOfUnused()
 	switch cause := context.Cause(p.failed); {
 	case cause == errOtherCluster:
@@ -165,7 +181,7 @@ func (p *Pipeline) run(ctx context.Context) error {
 	case flushed != nil:
 		return fmt.Errorf("stopped with %d steps that may not be stored. They are not confirmed to the source, and count once when they are read again", p.Counts().Waiting)
 	}
-	return nil
+	return ended
 }
 
 var errGaveUp = errors.New("the run has stopped")
@@ -192,6 +208,7 @@ func (p sink) Put(ctx context.Context, r source.Record) error {
 		return p.badRecord(mapping.PlaceOf(&r), err)
 	}
 	if p.Look == nil {
+		p.progress.saw(steps)
 		p.queue.add(steps, &r)
 		return nil
 	}

@@ -130,6 +130,13 @@ func (q *queue) mark(stored func()) {
 	}
 }
 
+// steps returns how many steps were added, and up to which all are done.
+func (q *queue) steps() (added, done int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.added.steps, q.done.steps
+}
+
 // hasRoom reports whether a record may be added. If not, the channel is closed when that may have changed.
 func (q *queue) hasRoom() (bool, <-chan struct{}) { return q.below(MaxWaitingSteps) }
 

@@ -165,6 +165,7 @@ func (a *API) register() error {
 		gateway.RegisterClusterServiceHandlerClient(ctx, a.mux, spexv1.NewClusterServiceClient(conn)),
 		gateway.RegisterWatchServiceHandlerClient(ctx, a.mux, spexv1.NewWatchServiceClient(conn)),
 		gateway.RegisterAccessServiceHandlerClient(ctx, a.mux, spexv1.NewAccessServiceClient(conn)),
+		gateway.RegisterSourceServiceHandlerClient(ctx, a.mux, spexv1.NewSourceServiceClient(conn)),
 		gateway.RegisterTriageServiceHandlerClient(ctx, a.mux, spexv1.NewTriageServiceClient(conn)),
 		gateway.RegisterNamespaceServiceHandlerClient(ctx, a.mux, spexv1.NewNamespaceServiceClient(conn)),
 		gateway.RegisterCountServiceHandlerClient(ctx, a.mux, spexv1.NewCountServiceClient(conn)),

@@ -162,6 +162,8 @@ func aboutShop(m proto.Message) proto.Message {
 		m.Transitions = []*spexv1.TransitionRequest{step}
 	case *spexv1.EraseInstancesRequest:
 		m.Ids = []string{"x"}
+	case *spexv1.SetWatermarkRequest:
+		m.Source = "s"
 	case *spexv1.MarkDeviationsRequest:
 		m.Ids, m.State = []string{"0123456789"}, "fixed"
 	case *spexv1.CallsRequest:

@@ -271,6 +271,9 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 		spexv1.RegisterTriageServiceServer(server, both)
 		spexv1.RegisterNamespaceServiceServer(server, both)
 	}
+	if sources, ok := backend.(Sources); ok {
+		spexv1.RegisterSourceServiceServer(server, &sourceServer{backend: sources})
+	}
 	if erasures, ok := backend.(Erasures); ok {
 		spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: erasures})
 	}

@@ -391,6 +391,10 @@ func failedStep(step *spexv1.TransitionRequest, d *typesv1.ErrorDetail) *spexv1.
 	return &spexv1.TransitionResult{RequestId: step.GetRequestId(), Outcome: &spexv1.TransitionResult_Error{Error: d}}
 }
 
+func (b *fakeBackend) SetWatermark(ctx context.Context, r *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+	return fakeAnswer(b.enter(ctx, "SetWatermark", r), &spexv1.SetWatermarkResponse{})
+}
+
 func (b *fakeBackend) MarkDeviations(ctx context.Context, r *spexv1.MarkDeviationsRequest) (*spexv1.MarkDeviationsResponse, error) {
 	return fakeAnswer(b.enter(ctx, "MarkDeviations", r), &spexv1.MarkDeviationsResponse{})
 }

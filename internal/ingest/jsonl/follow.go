@@ -94,7 +94,11 @@ func (f *follower) begin() error {
 // run reads until ctx ends or the sink fails.
 func (f *follower) run(ctx context.Context) error {
 	for {
+		looked := time.Now()
 		t, err := f.locate()
+		if t == nil && err == nil { // the log is empty
+			source.Reached(f.sink, looked, true)
+		}
 		for t != nil && err == nil {
 			f.report(func(*source.Status) { f.file = t.FileInfo })
 			err = f.read(ctx, t)
@@ -282,6 +286,7 @@ func (f *follower) fill(ctx context.Context, t *tail, p []byte) (int, error) {
 	f.ids.flush()
 	f.mark(t.offset)
 	for {
+		looked := time.Now()
 		n, err := t.read(p)
 		if errors.Is(err, errDamaged) {
 			f.noteGap("the rest of a rotated file is lost", "file", t.path, "error", err)
@@ -300,7 +305,9 @@ func (f *follower) fill(ctx context.Context, t *tail, p []byte) (int, error) {
 			t.end()
 			continue
 		}
-		f.noteOutage(nil)
+		if f.noteOutage(nil); t.next == nil {
+			source.Reached(f.sink, looked, true)
+		}
 		if err := signal.Sleep(ctx, pollEvery); err != nil {
 			return 0, err
 		}

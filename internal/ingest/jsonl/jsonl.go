@@ -14,9 +14,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/text/jsonrecords"
 	"github.com/spexio/spex/internal/text/textin"
 )
@@ -119,6 +122,20 @@ func (r *reader) readOnce(ctx context.Context, ids *identities, sink source.Sink
 	defer context.AfterFunc(ctx, func() { filler.CloseWithError(ctx.Err()) })()
 	go func() { filler.CloseWithError(r.copyTo(filler)) }()
 	var used, stored atomic.Int64
+	var waits atomic.Bool
+	if size == 0 { // a pipe may never end
+		watching, stop := context.WithCancel(ctx)
+		var watcher sync.WaitGroup
+		defer watcher.Wait()
+		defer stop()
+		watcher.Go(func() {
+			for signal.Sleep(watching, pollEvery) == nil {
+				if waits.Load() {
+					source.Reached(sink, time.Now(), false)
+				}
+			}
+		})
+	}
 	in, err := decoded(readerFunc(func(p []byte) (int, error) {
 		ids.flush()
 		at := used.Load()
@@ -126,7 +143,9 @@ func (r *reader) readOnce(ctx context.Context, ids *identities, sink source.Sink
 		if size > 0 {
 			sink.Report(source.Status{Lag: max(size-stored.Load(), 0), LagUnit: source.Bytes})
 		}
+		waits.Store(true)
 		n, err := pipe.Read(p)
+		waits.Store(false)
 		used.Add(int64(n))
 		return n, err
 	}))

@@ -16,7 +16,8 @@ func (s *session) watch(ctx context.Context) error {
 	tick := time.NewTicker(s.pace)
 	defer tick.Stop()
 	var (
-		lag int64
+		lag  int64
+		next goal
 		// good is since when every check has succeeded.
 		good time.Time
 	)
@@ -27,7 +28,7 @@ func (s *session) watch(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		err := s.check(ctx, &lag)
+		err := s.check(ctx, &lag, &next)
 		if ctx.Err() != nil || errors.Is(err, errTopicsChanged) {
 			return err
 		}
@@ -47,8 +48,8 @@ func (s *session) watch(ctx context.Context) error {
 	}
 }
 
-// check looks at the topics, commits, and updates the lag if it can be found.
-func (s *session) check(ctx context.Context, lag *int64) error {
+// check looks at the topics, commits, and updates the lag and the goal if it can.
+func (s *session) check(ctx context.Context, lag *int64, next *goal) error {
 	before := maps.Clone(s.cluster.known)
 	topics, topicErr := s.cluster.topics(ctx, s.health)
 	if len(topics) == 0 {
@@ -66,18 +67,23 @@ func (s *session) check(ctx context.Context, lag *int64) error {
 	if !s.readOnly {
 		commitErr = s.owned.commit(ctx, s.client)
 	}
-	n, lagErr := s.lag(ctx)
+	unread, _, lagErr := s.unread(ctx, s.owned.storedOffsets())
 	if lagErr == nil {
-		*lag = n
+		*lag = 0
+		for _, n := range unread {
+			*lag += n
+		}
 	}
-	return cmp.Or(topicErr, commitErr, lagErr)
+	if err := cmp.Or(topicErr, commitErr, lagErr); err != nil || s.readOnly {
+		return err
+	}
+	return s.chase(ctx, next, topics)
 }
 
-// lag counts the offsets of this copy's partitions that Kafka has and Spex has not stored.
-func (s *session) lag(ctx context.Context) (int64, error) {
-	stored := s.owned.storedOffsets()
+// unread counts for some partitions the offsets that Kafka has and Spex has not stored. It also returns where they end.
+func (s *session) unread(ctx context.Context, stored map[partitionID]int64) (unread, ends map[partitionID]int64, err error) {
 	if len(stored) == 0 {
-		return 0, nil
+		return nil, nil, nil
 	}
 	from, to := map[partitionID]int64{}, map[partitionID]int64{}
 	for id, offset := range stored {
@@ -88,17 +94,16 @@ func (s *session) lag(ctx context.Context) (int64, error) {
 	}
 	starts, err := s.cluster.offsets(ctx, from)
 	if err != nil {
-		return 0, err
+		return nil, nil, err
 	}
-	ends, err := s.cluster.offsets(ctx, to)
-	if err != nil {
-		return 0, err
+	if ends, err = s.cluster.offsets(ctx, to); err != nil {
+		return nil, nil, err
 	}
-	var lag int64
+	unread = map[partitionID]int64{}
 	for id, offset := range stored {
 		if starts[id] >= 0 {
-			lag += max(0, ends[id]-max(offset, starts[id]))
+			unread[id] = max(0, ends[id]-max(offset, starts[id]))
 		}
 	}
-	return lag, nil
+	return unread, ends, nil
 }

@@ -4,6 +4,7 @@ package mapping
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spexio/spex/internal/ingest/expr"
 )
@@ -22,6 +23,8 @@ type Mapping struct {
 	OnDelete OnDelete
 	// StopOnBadRecord ends a run at the first record that cannot be mapped or that Spex refuses.
 	StopOnBadRecord bool
+	// Delay is how long after an event its record may reach the source. The watermark stays behind by so much.
+	Delay time.Duration
 
 	sourceAt Place
 }

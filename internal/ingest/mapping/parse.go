@@ -7,6 +7,7 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -19,7 +20,7 @@ import (
 const MaxBytes = 1 << 20
 
 var (
-	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record"}
+	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record", "delay"}
 	stepKeys    = []string{"spec", "when", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta"}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
@@ -67,7 +68,7 @@ func syntaxHint(text []byte) string {
 }
 
 func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
-	m := &Mapping{Unknown: Adopt}
+	m := &Mapping{Delay: defaultDelay, Unknown: Adopt}
 	err := p.entries("a mapping", root, mappingKeys, func(key, value *yaml.Node) (err error) {
 		var word string
 		switch key.Value {
@@ -85,6 +86,8 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 			m.Unknown = Unknown(word)
 		case "on_delete":
 			m.OnDelete, err = p.onDelete(value)
+		case "delay":
+			m.Delay, err = p.delay(value)
 		case "on_bad_record":
 			word, err = p.oneOf("on_bad_record", value, "skip", "stop")
 			m.StopOnBadRecord = word == "stop"
@@ -219,4 +222,19 @@ func (p parser) expression(key, name string, n *yaml.Node, want expr.Result) (*e
 		return nil, p.fail(n, x.label()+": "+refused.Problem, refused.Hint)
 	}
 	return x, err
+}
+
+// defaultDelay allows for the buffers of loggers and for clocks that differ a little.
+const defaultDelay = 5 * time.Second
+
+func (p parser) delay(n *yaml.Node) (time.Duration, error) {
+	text, err := p.text("delay", n)
+	if d, bad := time.ParseDuration(text); err != nil || bad == nil && d == 0 {
+		return 0, err
+	}
+	d, err := spec.ParseDuration(text)
+	if err != nil || d < 0 {
+		return 0, p.fail(n, fmt.Sprintf("delay is %.40q, which is no duration", text), "write how long a record may take to reach the source, like 30s")
+	}
+	return d, nil
 }

@@ -70,6 +70,8 @@ type slot struct {
 	Lost, Failover bool
 	// Lag is the WAL that is not confirmed, and Kept the WAL that the slot keeps on disk, in bytes.
 	Lag, Kept int64
+	// Confirmed is the place in the WAL, in bytes, up to which all is stored.
+	Confirmed int64
 	// Left is how many more bytes the server may write before it gives the slot up. It is nil without a limit.
 	Left *int64
 }
@@ -78,7 +80,8 @@ const slotsSQL = `
 select slot_name as name, database is distinct from current_database() or plugin <> 'pgoutput' as foreign,
   coalesce(wal_status = 'lost' or to_jsonb(s) ->> 'invalidation_reason' is not null, false) as lost,
   coalesce((to_jsonb(s) -> 'failover')::bool, false) as failover, safe_wal_size as left,
-  greatest(pg_current_wal_lsn() - confirmed_flush_lsn, 0) as lag, greatest(pg_current_wal_lsn() - restart_lsn, 0) as kept
+  greatest(pg_current_wal_lsn() - confirmed_flush_lsn, 0) as lag, greatest(pg_current_wal_lsn() - restart_lsn, 0) as kept,
+  coalesce(confirmed_flush_lsn - '0/0', 0) as confirmed
 from pg_replication_slots s where not temporary and (slot_name = $1 or starts_with(slot_name, $2))`
 
 // slots returns the mapping's slots, the most advanced first. There are two if a renaming was interrupted.

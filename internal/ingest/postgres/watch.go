@@ -15,10 +15,12 @@ import (
 // a migration can take a table out of its publication without a word. It ends with an error.
 func (s *session) watch(ctx context.Context) error {
 	checked, warning := time.Now(), diskWarning{next: s.warnAt}
+	var next goal
 	for {
 		if err := signal.Sleep(ctx, s.poll); err != nil {
 			return err
 		}
+		asked := time.Now()
 		slots, err := s.slots(ctx, s.db)
 		if err != nil {
 			return err
@@ -34,7 +36,9 @@ func (s *session) watch(ctx context.Context) error {
 		if !s.reading.Load() {
 			continue
 		}
-		s.report(s.sink, status)
+		if s.report(s.sink, status); status.LagUnit != "" && slots[0].Name == s.Slot { // it has another name until the existing rows are stored
+			next.chase(s.sink, slots[0], asked)
+		}
 		if time.Since(checked) >= s.recheck && !s.ReadOnly {
 			if err := s.checkAgain(ctx); err != nil {
 				return err
@@ -42,6 +46,25 @@ func (s *session) watch(ctx context.Context) error {
 			checked = time.Now()
 		}
 	}
+}
+
+// goal is where the WAL ended at a time.
+type goal struct {
+	at  time.Time
+	end int64
+}
+
+// chase tells the sink when the slot has come to the goal, and sets the next.
+func (g *goal) chase(sink source.Sink, sl slot, now time.Time) {
+	switch {
+	case sl.Lag == 0:
+		source.Reached(sink, now, true)
+	case sl.Confirmed < g.end:
+		return
+	case !g.at.IsZero():
+		source.Reached(sink, g.at, true)
+	}
+	*g = goal{now, sl.Confirmed + sl.Lag}
 }
 
 // checkAgain also ends the session if a name has come to mean another table.

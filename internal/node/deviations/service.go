@@ -106,6 +106,7 @@ func (s Service) addSpecs(ctx context.Context, f *triage.Findings, req *spexv1.L
 	for _, v := range s.Catalog.Specs(namespace) {
 		if name := v.Key.Name; limits.Allow(namespace, name) && cmp.Or(req.GetSpec(), name) == name {
 			add(name)
+			f.Watermarks = append(f.Watermarks, s.Catalog.Watermarks(namespace, name)...)
 		} else if limits.Allow(namespace, name) {
 			f.Others = append(f.Others, name)
 		}

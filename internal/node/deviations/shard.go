@@ -28,7 +28,10 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 		return resp
 	}
 	r := reader{shard: shard, req: req, checked: map[string]*spexv1.Checked{}}
-	resp.Summary = &spexv1.DeviationSummary{}                      // tells this response from that of an earlier release
+	resp.Summary = &spexv1.DeviationSummary{}                               // tells this response from that of an earlier release
+	if req.GetWithDue() && shard.Unreported(now, horizonOf(catalog, req)) { // before the ledger, which has all that is not due
+		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Due})
+	}
 	states := shard.CountStates(req.GetNamespace(), req.GetSpec()) // first, so that the ledger has the finding of each overdue instance
 	entries, complete := shard.Ledger(req.GetNamespace(), req.GetSpec())
 	if !complete {
@@ -39,6 +42,8 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 		case req.GetSpecVersion() != 0 && req.GetSpecVersion() != e.Version:
 		case e.Kind != ledger.Unchecked:
 			resp.List = append(resp.List, r.part(e))
+		case len(e.Recent) > 0 && e.Rule == "":
+			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.ImpossibleTime, Spec: e.Spec, Count: e.Count, Example: r.occurrence(e.Recent[0])})
 		case len(e.Recent) > 0:
 			resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{
 				Kind: triage.RuleUnchecked, Spec: e.Spec, SpecVersion: e.Version, Rule: e.Rule, Count: e.Count, Example: r.occurrence(e.Recent[0]), Action: e.Recent[0].GetFinding().GetAction(),
@@ -49,6 +54,17 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 	resp.BlindSpots = append(resp.BlindSpots, r.countInstances(catalog, states)...)
 	resp.Checked = slices.Collect(maps.Values(r.checked))
 	return resp
+}
+
+// horizonOf returns a horizon behind which only the deadlines lie that a request asks about.
+func horizonOf(catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest) fsm.Horizon {
+	all := catalog.Horizon()
+	return func(key fsm.SpecKey) int64 {
+		if key.Namespace != req.GetNamespace() || cmp.Or(req.GetSpec(), key.Name) != key.Name {
+			return math.MinInt64
+		}
+		return all.Of(key)
+	}
 }
 
 // reader reads a shard for one request.

@@ -4,6 +4,7 @@ package migration
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -61,7 +62,11 @@ type Planner struct {
 // Plan returns the page after an identifier. If where is not empty, only the instances move for which it is true.
 func (p Planner) Plan(to fsm.SpecKey, where, after string) (page *Page, err error) {
 	page = &Page{to: to}
-	if page.plan, page.Command, page.next, err = p.Shard.PlanMigration(to, p.Catalog.FirstVersion(to), after); err != nil || where == "" {
+	page.plan, page.Command, page.next, err = p.Shard.PlanMigration(to, p.Catalog.FirstVersion(to), after)
+	if until := p.Catalog.Horizon().Of(to); page.Command != nil && until != math.MaxInt64 {
+		page.Command.GetMigrateInstances().Until = until
+	}
+	if err != nil || where == "" {
 		return page, err
 	}
 	e, err := p.Queries.Compile(where)

@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -16,6 +15,9 @@ import (
 
 // StateTimeout is the rule of the deadline that limits the stay in a state.
 const StateTimeout = -1
+
+// never is before all times.
+const never = math.MinInt64
 
 // Times reports whether the Set alone decides when an instance in a state times out. A program may continue an instance with an
 // event clock, so its transition timeout also passes by the clock of the cluster, unless event times have made it pass.
@@ -43,14 +45,6 @@ func (s *Set) Expire(state *statev1.RuleState, now int64) Result {
 	return c.result()
 }
 
-// clock returns the time of the step by the clock of its instance, or the earliest time if it has none.
-func (c *check) clock() int64 {
-	if c.state.EventClock {
-		return cmp.Or(c.EventTime, math.MinInt64)
-	}
-	return c.Now
-}
-
 func (c *check) expire(now int64) {
 	for _, d := range c.state.Deadlines {
 		if !d.Overdue && d.Due < now {
@@ -73,18 +67,20 @@ func (c *check) findLate(d *statev1.RuleDeadline) *typesv1.Finding {
 	return f
 }
 
-// inTime reports whether the step happened by a deadline, or arrived by then if it has no event time. So a backlog that arrives at
-// once hides no late step. Without any time, it is not known to be late.
 func (c *check) inTime(d *statev1.RuleDeadline) bool {
-	switch {
-	case c.state.EventClock && c.EventTime == 0:
-		return !d.Overdue
-	case c.state.EventClock:
-		return c.EventTime <= d.EventDue
-	case c.EventTime == 0:
-		return c.Arrived <= d.Due
+	met, impossible := c.Meets(d, c.state.EventClock)
+	c.impossible = c.impossible || impossible
+	return met
+}
+
+// withdraw takes back the findings about a deadline that is over, and about the one that it has replaced, if excused accepts them.
+func (c *check) withdraw(d *statev1.RuleDeadline, reason typesv1.UncheckedReason, excused func(*statev1.RuleDeadline) bool) {
+	for one := d; one != nil; one = one.Earlier {
+		if one.Rule = d.Rule; one.Overdue && !one.Unreported && excused(one) {
+			f := c.findLate(one)
+			f.Withdrawn, f.Reason = true, reason
+		}
 	}
-	return c.EventTime <= d.EventDue || c.Arrived <= min(d.Due, d.EventDue) // an event time after the arrival is that of a fast clock
 }
 
 func (c *check) deadline(rule int, key string) int {
@@ -105,20 +101,25 @@ func (c *check) close(rule int, key string) {
 	} else {
 		c.state.Late |= bit
 	}
-	if met != d.Overdue || d.Unreported {
+	if c.withdraw(d, 0, c.inTime); met || d.Overdue {
 		return
 	}
-	f := c.findLate(d) // it was reported and is met, or is missed and was not reported yet
-	if f.Withdrawn = met; !met && c.EventTime != 0 {
+	if f := c.findLate(d); c.EventTime != 0 {
 		f.Deadline = timestamppb.New(time.Unix(0, min(d.Due, d.EventDue)))
 	}
 }
 
-// abandon drops the deadlines of a rule that a step without a key may have met.
-func (c *check) abandon(r *rule) {
+// abandon drops the deadlines of a rule, with some keys, that the step may have met. It reports whether there were any.
+func (c *check) abandon(r *rule, keys func(string) bool) bool {
+	before := len(c.state.Deadlines)
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
-		return int(d.Rule) == r.index && !d.Overdue && c.inTime(d)
+		over := int(d.Rule) == r.index && keys(d.Key) && (!d.Overdue || c.ByEvents) && c.inTime(d)
+		if over {
+			c.withdraw(d, ambiguous, c.inTime)
+		}
+		return over
 	})
+	return len(c.state.Deadlines) < before
 }
 
 // open begins a deadline, unless the step is a retry within one. It returns why it cannot, or nil.
@@ -146,16 +147,15 @@ func (c *check) open(rule int, key string, within value) *cause {
 		d = &statev1.RuleDeadline{}
 	}
 	c.state.Deadlines, c.closed = append(c.state.Deadlines, d), nil
-	*d = statev1.RuleDeadline{
-		Rule: int32(rule), Key: key, Seq: c.Seq, Action: c.Action, Within: within.n.clamped(),
-		Due: within.n.plus(numberOf(c.clock())).clamped(), EventDue: within.n.plus(numberOf(c.time())).clamped(),
-	}
+	*d = c.Step.deadline(within.n, c.state.EventClock)
+	d.Rule, d.Key = int32(rule), key
+	c.impossible = c.impossible || !c.state.EventClock && c.ahead()
 	return nil
 }
 
 // timeState ends the stay in the state that the step leaves, and begins the next.
 func (c *check) timeState() {
-	if len(c.set.timeouts) == 0 && !c.state.EventClock {
+	if len(c.set.timeouts) == 0 && !c.state.EventClock && !c.WentLive {
 		return
 	}
 	from := string(appendText(nil, c.From))

@@ -26,6 +26,10 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation = fmt.Sprintf("The timeout of %q in state %q is withdrawn: its source had a gap, so nobody knows when it left that state.", id, strings.Join(f.Key, ""))
 	case gap:
 		f.Explanation = fmt.Sprintf("The finding that %q is overdue by rule %s is withdrawn: its source had a gap, so nobody knows whether the step came within %s of step %d %q.", id, name, within, f.Seq, f.Action)
+	case f.Withdrawn && f.Reason == ambiguous:
+		f.Explanation = fmt.Sprintf("The finding that %q is overdue by rule %s is withdrawn: a step that happened within %s of step %d %q may be the expected one.", id, name, within, f.Seq, f.Action)
+	case f.Reason == ImpossibleTime:
+		f.Explanation = fmt.Sprintf("The event time of step %d %q of %q is after its arrival, or before the step that opened its deadline. Check the clock and the time zone of its sender, and which field it sends.", f.Seq, f.Action, id)
 	case f.Withdrawn && f.Kind == Timeout:
 		f.Explanation = fmt.Sprintf("The timeout of %q in state %q is withdrawn: the next step arrived late, but happened within %s.", id, strings.Join(f.Key, ""), within)
 	case f.Withdrawn:
@@ -94,7 +98,11 @@ func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	case noStep:
 		return fmt.Sprintf("no %q came before step %d. If that is allowed, let the rule test for it with count.", f.Field, f.Seq)
 	case noTotals:
-		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history."
+		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history or from a version that lacked the action."
+	case ambiguous:
+		return fmt.Sprintf("step %d may have had one of these actions: %s. Send its action and its old state.", f.Seq, f.Text)
+	case unseen:
+		return fmt.Sprintf("step %d stands for steps that nobody has seen, and one of them may have opened a deadline.", f.Seq)
 	case overLimit:
 		return fmt.Sprintf("the instance has reached the limit of %d keys or %d KiB of totals. Divide it into several instances.", spec.MaxKeys, spec.MaxTotalsBytes>>10)
 	}

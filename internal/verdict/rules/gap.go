@@ -4,19 +4,31 @@ import (
 	"slices"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // bridge is what Check does for a step that stands for steps which nobody has seen. No rule applies to it, and totals lack
 // those steps. The stay in the state is over, and so are the deadlines that those steps may have met: none of them is known to
-// be late.
+// be late. A deadline that they may have opened cannot be checked.
 func (c *check) bridge() {
-	c.state.Incomplete |= 1<<len(c.set.rules) - 1
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
 		over := uint(d.Rule) >= uint(len(c.set.rules)) || slices.ContainsFunc(c.set.rules[d.Rule].Expect, c.Gap)
-		if over && d.Overdue && !d.Unreported {
-			f := c.findLate(d)
-			f.Withdrawn, f.Reason = true, noTotals
+		if over {
+			c.withdraw(d, noTotals, func(*statev1.RuleDeadline) bool { return true })
 		}
 		return over
 	})
+	for _, r := range c.set.rules {
+		if !c.WholePast || r.counts(c.Gap) {
+			c.state.Incomplete |= r.bit()
+		}
+		if c.Ahead != nil && slices.ContainsFunc(r.Actions, c.Gap) && slices.ContainsFunc(r.Expect, c.Ahead) && c.deadline(r.index, "") < 0 {
+			c.uncheck(r, &cause{reason: unseen})
+		}
+	}
+}
+
+// counts reports whether the rule has a total of one of some actions.
+func (r *rule) counts(some func(action string) bool) bool {
+	return slices.ContainsFunc(r.totals, func(t *typesv1.Instruction) bool { return some(t.Action) })
 }

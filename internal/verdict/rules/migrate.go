@@ -92,6 +92,10 @@ type Past struct {
 	SameTimeout bool
 	// Now is the time by the clock of the instance.
 	Now int64
+	// Unseen, unless it is nil, reports whether the instance may have taken an action that its earlier versions did not know.
+	Unseen func(action string) bool
+	// KeepsFindings is set from feature.EventTime on: a rebuilt deadline remembers the overdue one that it replaces.
+	KeepsFindings bool
 }
 
 // Migrated is the result of Change.Migrate.
@@ -125,7 +129,9 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	for _, d := range replayed.Deadlines {
 		if d.Rule == StateTimeout && timed || d.Rule != StateTimeout && c.rebuilds(c.to.rules[d.Rule]) {
 			d.Unreported, m.Overdue = d.Overdue, m.Overdue || d.Overdue
-			state.Deadlines = append(state.Deadlines, d)
+			if state.Deadlines = append(state.Deadlines, d); p.KeepsFindings {
+				d.Earlier = c.replaced(p, d)
+			}
 		}
 	}
 	for _, d := range p.State.GetDeadlines() {
@@ -155,6 +161,20 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	return m
 }
 
+// replaced returns the newest old deadline with a finding that a rebuilt one stands for, or nil.
+func (c *Change) replaced(p Past, d *statev1.RuleDeadline) *statev1.RuleDeadline {
+	for _, old := range p.State.GetDeadlines() {
+		if old.Key != d.Key || old.Rule == StateTimeout != (d.Rule == StateTimeout) || old.Rule != StateTimeout && c.place[old.Rule] != int(d.Rule) {
+			continue
+		}
+		if old = p.deadline(old, int(d.Rule)); old.Overdue && !old.Unreported {
+			return old
+		}
+		return old.Earlier
+	}
+	return nil
+}
+
 // weight says how much dearer many keys make the work on a state.
 func weight(s *statev1.RuleState) int { return 1 + len(s.Totals)/512 + len(s.Deadlines)/32 }
 
@@ -176,7 +196,7 @@ func (c *Change) carry(p Past) *statev1.RuleState {
 	old := p.State
 	state := &statev1.RuleState{
 		Incomplete: c.moved(old.GetIncomplete()) & c.kept, Full: c.moved(old.GetFull()) & c.kept, Unchecked: c.moved(old.GetUnchecked()) & c.same,
-		Broken: c.moved(old.GetBroken()), Late: c.moved(old.GetLate()), EventClock: old.GetEventClock(),
+		Broken: c.moved(old.GetBroken()), Late: c.moved(old.GetLate()), EventClock: old.GetEventClock(), LogEnded: old.GetLogEnded(),
 	}
 	for r := reader(old.GetTotals()); len(r) > 0; {
 		n, key, values := r.number(), r.bytes(), r.bytes()
@@ -190,7 +210,7 @@ func (c *Change) carry(p Past) *statev1.RuleState {
 		}
 	}
 	for _, r := range c.to.rules {
-		if p.First > 1 && c.rebuilds(r) {
+		if c.rebuilds(r) && (p.First > 1 || p.Unseen != nil && r.counts(p.Unseen)) {
 			state.Incomplete |= r.bit()
 		}
 	}

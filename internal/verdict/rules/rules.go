@@ -113,6 +113,14 @@ type Step struct {
 	Idle int64
 	// Gap is set if the step stands for steps that nobody has seen. It reports whether one of them may have had an action.
 	Gap func(action string) bool
+	// WholePast is set if Gap is about all earlier steps of the instance. Ahead, if not nil, reports whether an action can still come.
+	WholePast bool
+	Ahead     func(action string) bool
+	// Maybe has the actions that the step may have had, if it does not say.
+	Maybe []string
+	// ByEvents is set from feature.EventTime on. Sourced is set for a step of a source, which says by itself how far time has come.
+	// WentLive is set if the instance had an event clock until this step.
+	ByEvents, Sourced, WentLive bool
 }
 
 func (st *Step) time() int64 { return cmp.Or(st.EventTime, st.Arrived) }
@@ -150,6 +158,8 @@ type Result struct {
 	Passed uint64
 	// WasUnchecked is the set of the rules that were unchecked before.
 	WasUnchecked uint64
+	// Impossible is set if the step opened or closed a deadline with a time that cannot be true.
+	Impossible bool
 }
 
 // check is the work on one step.
@@ -159,8 +169,9 @@ type check struct {
 	state    *statev1.RuleState
 	findings []*typesv1.Finding
 	passed   uint64
-	// wasUnchecked is that of the result.
+	// wasUnchecked and impossible are those of the result.
 	wasUnchecked uint64
+	impossible   bool
 	// closed is a deadline that is not in use, whose memory the next one takes.
 	closed *statev1.RuleDeadline
 }
@@ -180,7 +191,9 @@ func (s *Set) begin(state *statev1.RuleState, st *Step) check {
 	return check{Step: st, set: s, state: &near.state, closed: &near.deadline}
 }
 
-func (c *check) result() Result { return Result{c.state, c.findings, c.passed, c.wasUnchecked} }
+func (c *check) result() Result {
+	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible}
+}
 
 // Clone returns a copy of a state that shares nothing with it.
 func Clone(state *statev1.RuleState) *statev1.RuleState {
@@ -203,17 +216,25 @@ func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
 		uses = nil
 		c.bridge()
 	}
+	if len(st.Maybe) > 0 {
+		uses = c.doubt()
+	}
 	for _, u := range uses {
 		if why := c.apply(u); why != nil {
-			c.state.Unchecked |= u.bit()
-			c.passed &^= u.bit()
-			f := c.find(Unchecked, u.rule)
-			f.Reason, f.Field, f.Text, f.FieldSeq = why.reason, why.field, why.text, why.seq
+			c.uncheck(u.rule, why)
 		}
 	}
-	c.timeState()
-	c.expire(c.clock())
+	if c.timeState(); !st.Sourced || c.state.EventClock {
+		c.expire(c.clock(c.state.EventClock))
+	}
 	return c.result()
+}
+
+func (c *check) uncheck(r *rule, why *cause) {
+	c.state.Unchecked |= r.bit()
+	c.passed &^= r.bit()
+	f := c.find(Unchecked, r)
+	f.Reason, f.Field, f.Text, f.FieldSeq = why.reason, why.field, why.text, why.seq
 }
 
 // apply applies one rule. It returns why the rule is unchecked, or nil.
@@ -224,7 +245,7 @@ func (c *check) apply(u use) *cause {
 			c.state.Incomplete |= u.bit()
 		}
 		if u.closes {
-			c.abandon(u.rule)
+			c.abandon(u.rule, func(string) bool { return true })
 		}
 		return why
 	}

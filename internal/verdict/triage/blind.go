@@ -19,16 +19,19 @@ import (
 
 // The kinds of blind spots; see spexv1.BlindSpot.
 const (
-	RuleUnchecked = "rule_unchecked"
-	RuleNeverRan  = "rule_never_ran"
-	OlderVersion  = "older_version"
-	NoSteps       = "no_steps"
-	Learning      = "learning"
-	Pending       = "pending"
-	Held          = "held"
-	ShardSilent   = "shard"
-	Truncated     = "truncated"
-	Upgrade       = "upgrade"
+	RuleUnchecked  = "rule_unchecked"
+	RuleNeverRan   = "rule_never_ran"
+	SourceBehind   = "source_behind"
+	ImpossibleTime = "impossible_time"
+	Due            = "due"
+	OlderVersion   = "older_version"
+	NoSteps        = "no_steps"
+	Learning       = "learning"
+	Pending        = "pending"
+	Held           = "held"
+	ShardSilent    = "shard"
+	Truncated      = "truncated"
+	Upgrade        = "upgrade"
 )
 
 // quiet is how long a specification may be without steps, if a request has no time of its own.
@@ -79,7 +82,12 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 	if f.Uncounted || slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Upgrade }) {
 		add(Upgrade, "", 0, "Timeouts and lost steps may be missing until all servers are upgraded: see 'spex cluster upgrade'.")
 	}
+	if slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Due }) {
+		add(Due, "", 0, "Deadlines have passed that are not reported yet: try again in a moment.")
+	}
+	list = append(list, sourcesBehind(f.Watermarks, req, now)...)
 	for _, c := range resp.Checked {
+		list = append(list, f.timeSpots(c.Spec, req)...)
 		newest := f.Specs[c.Spec].newest()
 		if c.Held > 0 {
 			add(Held, "", c.Held, "Not judged yet, since earlier steps have not arrived: %s.", wording.Count(c.Held, "held step")).Where = "held > 0"

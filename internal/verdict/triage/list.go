@@ -15,6 +15,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -47,6 +48,8 @@ func Spread(c ledger.Course, p *spexv1.Periods) []int64 {
 
 // Findings is what the shards and the catalog have about a request, without what its caller may not see.
 type Findings struct {
+	// Watermarks has those of the specifications.
+	Watermarks []*statev1.Watermark
 	// Steps are the deviating steps of each version, Overflow counts those that had no room, and Parts has all other parts.
 	// List changes Parts, and neither of the others.
 	Steps, Parts []*spexv1.DeviationInfo

@@ -25,7 +25,7 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 			overdue += n
 		}
 	}
-	incomplete := slices.IndexFunc(resp.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == ShardSilent || b.Kind == Truncated })
+	incomplete := slices.IndexFunc(resp.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == ShardSilent || b.Kind == Due || b.Kind == Truncated })
 	why := f.whyNothing(req, steps)
 	s.NothingChecked = why != "" && len(list) == 0 && incomplete < 0
 
@@ -134,6 +134,12 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(n, "rule") + " unchecked for " + percent(count, total)
 		case RuleNeverRan:
 			clause = wording.Count(n, "rule") + " never ran"
+		case SourceBehind:
+			clause = "not checked " + since(of[kind]...)
+		case ImpossibleTime:
+			clause = wording.Count(count, "impossible time")
+		case Due:
+			clause = "passed deadlines are still being reported"
 		case OlderVersion:
 			clause = wording.Count(count, "instance") + " without the newest rules"
 		case NoSteps:

@@ -5596,7 +5596,9 @@ type ListDeviationsRequest struct {
 	Since *timestamppb.Timestamp `protobuf:"bytes,904,opt,name=since,proto3" json:"since,omitempty"`
 	Until *timestamppb.Timestamp `protobuf:"bytes,905,opt,name=until,proto3" json:"until,omitempty"`
 	// Nodes set this for each other.
-	Periods       *Periods `protobuf:"bytes,906,opt,name=periods,proto3" json:"periods,omitempty"`
+	Periods *Periods `protobuf:"bytes,906,opt,name=periods,proto3" json:"periods,omitempty"`
+	// Look for deadlines that have passed and are not reported yet. They make a blind spot of the kind "due".
+	WithDue       bool `protobuf:"varint,940,opt,name=with_due,json=withDue,proto3" json:"with_due,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5748,6 +5750,13 @@ func (x *ListDeviationsRequest) GetPeriods() *Periods {
 		return x.Periods
 	}
 	return nil
+}
+
+func (x *ListDeviationsRequest) GetWithDue() bool {
+	if x != nil {
+		return x.WithDue
+	}
+	return false
 }
 
 // Occurrence is a step that deviated.
@@ -6129,7 +6138,10 @@ type BlindSpot struct {
 	Action      string      `protobuf:"bytes,8,opt,name=action,proto3" json:"action,omitempty"`
 	SpecVersion uint64      `protobuf:"varint,9,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// An expression that selects the instances of the specification that it is about, or empty.
-	Where         string `protobuf:"bytes,10,opt,name=where,proto3" json:"where,omitempty"`
+	Where string `protobuf:"bytes,10,opt,name=where,proto3" json:"where,omitempty"`
+	// For "source_behind": the source, and its watermark unless it has never caught up.
+	Source        string                 `protobuf:"bytes,40,opt,name=source,proto3" json:"source,omitempty"`
+	Since         *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6232,6 +6244,20 @@ func (x *BlindSpot) GetWhere() string {
 		return x.Where
 	}
 	return ""
+}
+
+func (x *BlindSpot) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *BlindSpot) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
 }
 
 // DeviationSummary is about all deviations in the time, and of the specification and the kinds,
@@ -10937,7 +10963,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\"c\n" +
 	"\x12LearnModelResponse\x12(\n" +
 	"\x05model\x18\x01 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12#\n" +
-	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\xf4\x04\n" +
+	"\rcatalog_index\x18\x02 \x01(\x04R\fcatalogIndex\"\x90\x05\n" +
 	"\x15ListDeviationsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x126\n" +
@@ -10959,7 +10985,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x05kinds\x18\x87\a \x03(\tR\x05kinds\x121\n" +
 	"\x05since\x18\x88\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x121\n" +
 	"\x05until\x18\x89\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12+\n" +
-	"\aperiods\x18\x8a\a \x01(\v2\x10.spex.v1.PeriodsR\aperiods\"\xe8\x01\n" +
+	"\aperiods\x18\x8a\a \x01(\v2\x10.spex.v1.PeriodsR\aperiods\x12\x1a\n" +
+	"\bwith_due\x18\xac\a \x01(\bR\awithDue\"\xe8\x01\n" +
 	"\n" +
 	"Occurrence\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12\x10\n" +
@@ -10994,7 +11021,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bexisting\x18\t \x01(\x04R\bexisting\x1a:\n" +
 	"\fOverdueEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x87\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd1\x02\n" +
 	"\tBlindSpot\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x12\n" +
@@ -11006,7 +11033,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x06action\x18\b \x01(\tR\x06action\x12!\n" +
 	"\fspec_version\x18\t \x01(\x04R\vspecVersion\x12\x14\n" +
 	"\x05where\x18\n" +
-	" \x01(\tR\x05where\"\x80\x02\n" +
+	" \x01(\tR\x05where\x12\x16\n" +
+	"\x06source\x18( \x01(\tR\x06source\x120\n" +
+	"\x05since\x18) \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\x80\x02\n" +
 	"\x10DeviationSummary\x12\x1a\n" +
 	"\bheadline\x18\x01 \x01(\tR\bheadline\x12\x12\n" +
 	"\x04back\x18\x02 \x01(\rR\x04back\x12\x12\n" +
@@ -11773,158 +11802,159 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	128, // 127: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
 	127, // 128: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
 	65,  // 129: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	141, // 130: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	131, // 131: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	128, // 132: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	128, // 133: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	143, // 134: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	72,  // 135: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	133, // 136: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 137: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 138: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	128, // 139: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	128, // 140: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	144, // 141: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	128, // 142: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	67,  // 143: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	130, // 144: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	128, // 145: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	141, // 146: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	128, // 147: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 148: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 149: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	74,  // 150: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	141, // 151: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 152: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	145, // 153: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	128, // 154: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	128, // 155: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	128, // 156: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	141, // 157: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 158: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	79,  // 159: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 160: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	141, // 161: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 162: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	84,  // 163: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	82,  // 164: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	83,  // 165: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	71,  // 166: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 167: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	89,  // 168: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	87,  // 169: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	71,  // 170: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	70,  // 171: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	68,  // 172: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	69,  // 173: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	66,  // 174: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	146, // 175: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	147, // 176: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	88,  // 177: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	128, // 178: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	135, // 179: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	128, // 180: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	142, // 181: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	148, // 182: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	149, // 183: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 184: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	150, // 185: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	92,  // 186: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	91,  // 187: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	93,  // 188: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	93,  // 189: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	95,  // 190: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	96,  // 191: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	142, // 192: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	99,  // 193: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	99,  // 194: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	142, // 195: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	99,  // 196: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 197: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	142, // 198: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	104, // 199: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	104, // 200: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	104, // 201: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	105, // 202: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	96,  // 203: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 204: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	142, // 205: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	118, // 206: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 207: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 208: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 209: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 210: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 211: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 212: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 213: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 214: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 215: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 216: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 217: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 218: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 219: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 220: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 221: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 222: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 223: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 224: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 225: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 226: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 227: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	73,  // 228: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	76,  // 229: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	78,  // 230: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	81,  // 231: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	90,  // 232: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	97,  // 233: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	100, // 234: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	102, // 235: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	106, // 236: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	108, // 237: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	110, // 238: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	112, // 239: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	114, // 240: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	116, // 241: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 242: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 243: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 244: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 245: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 246: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 247: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 248: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 249: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 250: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 251: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 252: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 253: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 254: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 255: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 256: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 257: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 258: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 259: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 260: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 261: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	86,  // 262: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	75,  // 263: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	77,  // 264: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	80,  // 265: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	85,  // 266: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	94,  // 267: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	98,  // 268: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	101, // 269: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	103, // 270: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	107, // 271: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	109, // 272: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	111, // 273: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	113, // 274: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	115, // 275: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	117, // 276: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	242, // [242:277] is the sub-list for method output_type
-	207, // [207:242] is the sub-list for method input_type
-	207, // [207:207] is the sub-list for extension type_name
-	207, // [207:207] is the sub-list for extension extendee
-	0,   // [0:207] is the sub-list for field type_name
+	128, // 130: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	141, // 131: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	131, // 132: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	128, // 133: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	128, // 134: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	143, // 135: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	72,  // 136: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	133, // 137: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 138: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 139: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	128, // 140: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	128, // 141: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	144, // 142: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	128, // 143: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	67,  // 144: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	130, // 145: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	128, // 146: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	141, // 147: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	128, // 148: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 149: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 150: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	74,  // 151: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	141, // 152: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 153: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	145, // 154: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	128, // 155: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	128, // 156: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	128, // 157: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	141, // 158: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 159: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	79,  // 160: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 161: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	141, // 162: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 163: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	84,  // 164: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	82,  // 165: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	83,  // 166: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	71,  // 167: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 168: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	89,  // 169: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	87,  // 170: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	71,  // 171: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	70,  // 172: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	68,  // 173: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	69,  // 174: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	66,  // 175: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	146, // 176: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	147, // 177: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	88,  // 178: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	128, // 179: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	135, // 180: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	128, // 181: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	142, // 182: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	148, // 183: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	149, // 184: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 185: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	150, // 186: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	92,  // 187: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	91,  // 188: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	93,  // 189: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	93,  // 190: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	95,  // 191: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	96,  // 192: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	142, // 193: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	99,  // 194: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	99,  // 195: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	142, // 196: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	99,  // 197: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 198: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	142, // 199: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	104, // 200: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	104, // 201: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	104, // 202: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	105, // 203: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	96,  // 204: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 205: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	142, // 206: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	118, // 207: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 208: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 209: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 210: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 211: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 212: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 213: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 214: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 215: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 216: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 217: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 218: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 219: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 220: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 221: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 222: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 223: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 224: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 225: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 226: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 227: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 228: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	73,  // 229: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	76,  // 230: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	78,  // 231: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	81,  // 232: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	90,  // 233: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	97,  // 234: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	100, // 235: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	102, // 236: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	106, // 237: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	108, // 238: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	110, // 239: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	112, // 240: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	114, // 241: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	116, // 242: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 243: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 244: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 245: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 246: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 247: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 248: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 249: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 250: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 251: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 252: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 253: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 254: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 255: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 256: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 257: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 258: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 259: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 260: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 261: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 262: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	86,  // 263: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	75,  // 264: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	77,  // 265: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	80,  // 266: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	85,  // 267: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	94,  // 268: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	98,  // 269: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	101, // 270: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	103, // 271: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	107, // 272: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	109, // 273: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	111, // 274: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	113, // 275: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	115, // 276: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	117, // 277: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	243, // [243:278] is the sub-list for method output_type
+	208, // [208:243] is the sub-list for method input_type
+	208, // [208:208] is the sub-list for extension type_name
+	208, // [208:208] is the sub-list for extension extendee
+	0,   // [0:208] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

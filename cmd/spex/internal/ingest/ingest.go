@@ -27,10 +27,10 @@ import (
 )
 
 type ingestOptions struct {
-	dryRun        bool
-	gates         view.Gates
-	metricsListen string
-	log           inputs.LogOptions
+	dryRun, moreFollows bool
+	gates               view.Gates
+	metricsListen       string
+	log                 inputs.LogOptions
 }
 
 // NewCommand returns the command spex ingest.
@@ -52,7 +52,8 @@ MAPPING is a YAML file that names the source, and says which steps a record is:
 
 Entities that are already under way are adopted. A record that is read twice counts once,
 so the command can be stopped, killed and started again at any time. It waits while Spex
-or the source is away, or a specification is missing.
+or the source is away, or a specification is missing. Deadlines and timeouts go by the
+times of the records, and wait while the command is behind or stopped.
 
 It runs until the input ends or it is interrupted, and then prints a summary with the
 deviations of its specifications, also earlier ones. Without a gate, the exit status is 0
@@ -63,10 +64,11 @@ if every step that was read is stored. docs/ingest.md describes mappings.`,
 		RunE: func(c *cobra.Command, args []string) error { return runIngest(c.Context(), a, args[0], o) },
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no server, and confirm nothing to the source")
+	cmd.Flags().BoolVar(&o.moreFollows, "more-follows", false, "let deadlines wait at the end of the input, since another run will bring later records")
 	o.gates.Flags(cmd)
 	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
 	o.log.Flags(cmd)
-	cmd.AddCommand(newDropSlotCommand(a))
+	cmd.AddCommand(newDropSlotCommand(a), newReleaseCommand(a))
 	return cmd
 }
 
@@ -123,7 +125,7 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		return err
 	}
 	return a.WithQuietClient(ctx, max(a.Options.Timeout/3, cli.MinAttempt), func(c *client.Client) error {
-		options.Cluster = c
+		options.Cluster, options.SetWatermark, options.MoreFollows = c, c.SetWatermark, o.moreFollows
 		var before view.Standing
 		if o.gates.Deviation {
 			before = view.ReadStanding(ctx, a, c, m.Specs()...)

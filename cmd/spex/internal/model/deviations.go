@@ -118,6 +118,7 @@ func parsePast(text string, now time.Time, inDay time.Duration) (*timestamppb.Ti
 }
 
 func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client, req *spexv1.ListDeviationsRequest) error {
+	req.WithDue = f.gates.Any()
 	resp, err := view.ListDeviations(ctx, a, c, req)
 	if err != nil {
 		return err

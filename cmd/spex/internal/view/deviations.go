@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/lts/explain"
@@ -26,9 +27,26 @@ func ListDeviations(ctx context.Context, a *cli.App, c *client.Client, req *spex
 	if err := api.CheckDeviations(req); err != nil {
 		return nil, cli.Usagef("%v", api.ErrorOf(err).Message)
 	}
-	resp, err := c.FindDeviations(ctx, req)
+	resp, err := awaitReports(ctx, c, req)
 	if errors.Is(err, client.ErrInvalidArgument) || err == nil && resp.GetSummary() == nil {
 		return listEarlier(ctx, c, req, a.Now())
+	}
+	return resp, err
+}
+
+// duePatience bounds how long a list waits for the reports of deadlines that have passed, and duePause is its first pause.
+const duePatience, duePause = time.Minute, 50 * time.Millisecond
+
+// awaitReports reads the list until no passed deadline lacks its report. If time runs out, the last list says so.
+func awaitReports(ctx context.Context, c *client.Client, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+	resp, err := c.FindDeviations(ctx, req)
+	ctx, cancel := context.WithTimeout(ctx, duePatience)
+	defer cancel()
+	due := func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.Due }
+	for pause := duePause; slices.ContainsFunc(resp.GetBlindSpots(), due) && signal.Sleep(ctx, pause) == nil; pause = min(2*pause, 10*duePause) {
+		if next, err := c.FindDeviations(ctx, req); err == nil {
+			resp = next
+		}
 	}
 	return resp, err
 }

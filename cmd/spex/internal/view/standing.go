@@ -69,7 +69,7 @@ func ReadStanding(ctx context.Context, a *cli.App, c *client.Client, specs ...st
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(a.Options.Timeout, SpecLookup))
 	defer cancel()
 	for _, name := range specs {
-		resp, err := ListDeviations(ctx, a, c, &spexv1.ListDeviationsRequest{Spec: name, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
+		resp, err := ListDeviations(ctx, a, c, &spexv1.ListDeviationsRequest{Spec: name, WithDue: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST})
 		if err != nil {
 			s.err = fmt.Errorf("could not read the deviations of %s: %w", name, err)
 			break

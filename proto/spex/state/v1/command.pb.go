@@ -202,7 +202,7 @@ func (x Observation_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Observation_Mode.Descriptor instead.
 func (Observation_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12, 0}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14, 0}
 }
 
 // Entry is the data of one Raft log entry: a batch of commands.
@@ -332,6 +332,7 @@ type Command struct {
 	//	*Command_FinishSplit
 	//	*Command_BeginMigration
 	//	*Command_MarkDeviations
+	//	*Command_SetWatermarks
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -874,6 +875,15 @@ func (x *Command) GetMarkDeviations() *MarkDeviations {
 	return nil
 }
 
+func (x *Command) GetSetWatermarks() *SetWatermarks {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetWatermarks); ok {
+			return x.SetWatermarks
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1098,6 +1108,10 @@ type Command_MarkDeviations struct {
 	MarkDeviations *MarkDeviations `protobuf:"bytes,900,opt,name=mark_deviations,json=markDeviations,proto3,oneof"`
 }
 
+type Command_SetWatermarks struct {
+	SetWatermarks *SetWatermarks `protobuf:"bytes,940,opt,name=set_watermarks,json=setWatermarks,proto3,oneof"`
+}
+
 func (*Command_Lead) isCommand_Kind() {}
 
 func (*Command_StageChunk) isCommand_Kind() {}
@@ -1206,6 +1220,149 @@ func (*Command_BeginMigration) isCommand_Kind() {}
 
 func (*Command_MarkDeviations) isCommand_Kind() {}
 
+func (*Command_SetWatermarks) isCommand_Kind() {}
+
+// SetWatermarks changes the watermarks of one source.
+type SetWatermarks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Set           []*Watermark           `protobuf:"bytes,1,rep,name=set,proto3" json:"set,omitempty"`
+	Remove        []*Watermark           `protobuf:"bytes,2,rep,name=remove,proto3" json:"remove,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetWatermarks) Reset() {
+	*x = SetWatermarks{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetWatermarks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetWatermarks) ProtoMessage() {}
+
+func (x *SetWatermarks) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetWatermarks.ProtoReflect.Descriptor instead.
+func (*SetWatermarks) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SetWatermarks) GetSet() []*Watermark {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *SetWatermarks) GetRemove() []*Watermark {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+// Watermark says how far a source has read for a specification. Times are Unix nanoseconds.
+type Watermark struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Spec      string                 `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Source    string                 `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
+	// All steps that happened until then are stored; 0 if the source has never caught up.
+	Until int64 `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`
+	// The source may send steps from any time. The catalog keeps the earlier until.
+	CatchingUp bool `protobuf:"varint,5,opt,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
+	// When the source said so. The catalog sets it.
+	Time          int64 `protobuf:"varint,6,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Watermark) Reset() {
+	*x = Watermark{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Watermark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Watermark) ProtoMessage() {}
+
+func (x *Watermark) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Watermark.ProtoReflect.Descriptor instead.
+func (*Watermark) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Watermark) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Watermark) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *Watermark) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Watermark) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *Watermark) GetCatchingUp() bool {
+	if x != nil {
+		return x.CatchingUp
+	}
+	return false
+}
+
+func (x *Watermark) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 // MarkDeviations records decisions about deviations of one namespace. The catalog adds principal and time.
 type MarkDeviations struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1216,7 +1373,7 @@ type MarkDeviations struct {
 
 func (x *MarkDeviations) Reset() {
 	*x = MarkDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1385,7 @@ func (x *MarkDeviations) String() string {
 func (*MarkDeviations) ProtoMessage() {}
 
 func (x *MarkDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[2]
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1398,7 @@ func (x *MarkDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDeviations.ProtoReflect.Descriptor instead.
 func (*MarkDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{2}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MarkDeviations) GetDecisions() []*Decision {
@@ -1272,7 +1429,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1441,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[3]
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1454,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{3}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Decision) GetNamespace() string {
@@ -1379,16 +1536,18 @@ func (x *Decision) GetSeenCount() uint64 {
 
 // MigrateInstances moves instances to a version of their specification: the first ones, as far as the work of one entry reaches.
 type MigrateInstances struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Instances     []*MigratedInstance    `protobuf:"bytes,2,rep,name=instances,proto3" json:"instances,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Spec      *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Instances []*MigratedInstance    `protobuf:"bytes,2,rep,name=instances,proto3" json:"instances,omitempty"`
+	// As in FireTimeout.
+	Until         int64 `protobuf:"varint,40,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MigrateInstances) Reset() {
 	*x = MigrateInstances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1559,7 @@ func (x *MigrateInstances) String() string {
 func (*MigrateInstances) ProtoMessage() {}
 
 func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1572,7 @@ func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateInstances.ProtoReflect.Descriptor instead.
 func (*MigrateInstances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MigrateInstances) GetSpec() *SpecKey {
@@ -1430,6 +1589,13 @@ func (x *MigrateInstances) GetInstances() []*MigratedInstance {
 	return nil
 }
 
+func (x *MigrateInstances) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
 // MigratedInstance is an instance that moves if it still has the version.
 type MigratedInstance struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1441,7 +1607,7 @@ type MigratedInstance struct {
 
 func (x *MigratedInstance) Reset() {
 	*x = MigratedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1619,7 @@ func (x *MigratedInstance) String() string {
 func (*MigratedInstance) ProtoMessage() {}
 
 func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1632,7 @@ func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigratedInstance.ProtoReflect.Descriptor instead.
 func (*MigratedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MigratedInstance) GetId() string {
@@ -1495,7 +1661,7 @@ type Lead struct {
 
 func (x *Lead) Reset() {
 	*x = Lead{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1507,7 +1673,7 @@ func (x *Lead) String() string {
 func (*Lead) ProtoMessage() {}
 
 func (x *Lead) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1520,7 +1686,7 @@ func (x *Lead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lead.ProtoReflect.Descriptor instead.
 func (*Lead) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Lead) GetTerm() uint64 {
@@ -1552,7 +1718,7 @@ type StageChunk struct {
 
 func (x *StageChunk) Reset() {
 	*x = StageChunk{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1730,7 @@ func (x *StageChunk) String() string {
 func (*StageChunk) ProtoMessage() {}
 
 func (x *StageChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1743,7 @@ func (x *StageChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageChunk.ProtoReflect.Descriptor instead.
 func (*StageChunk) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StageChunk) GetUploadId() []byte {
@@ -1622,7 +1788,7 @@ type Payload struct {
 
 func (x *Payload) Reset() {
 	*x = Payload{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1634,7 +1800,7 @@ func (x *Payload) String() string {
 func (*Payload) ProtoMessage() {}
 
 func (x *Payload) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1647,7 +1813,7 @@ func (x *Payload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Payload.ProtoReflect.Descriptor instead.
 func (*Payload) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Payload) GetSource() isPayload_Source {
@@ -1702,7 +1868,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1880,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1893,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Key) GetNamespace() string {
@@ -1766,7 +1932,7 @@ type InitInstance struct {
 
 func (x *InitInstance) Reset() {
 	*x = InitInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1778,7 +1944,7 @@ func (x *InitInstance) String() string {
 func (*InitInstance) ProtoMessage() {}
 
 func (x *InitInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1791,7 +1957,7 @@ func (x *InitInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitInstance.ProtoReflect.Descriptor instead.
 func (*InitInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *InitInstance) GetKey() *Key {
@@ -1889,7 +2055,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +2067,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +2080,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Step) GetKey() *Key {
@@ -2038,7 +2204,7 @@ type Observation struct {
 
 func (x *Observation) Reset() {
 	*x = Observation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2216,7 @@ func (x *Observation) String() string {
 func (*Observation) ProtoMessage() {}
 
 func (x *Observation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2229,7 @@ func (x *Observation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observation.ProtoReflect.Descriptor instead.
 func (*Observation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Observation) GetMode() Observation_Mode {
@@ -2147,7 +2313,7 @@ type EndHold struct {
 
 func (x *EndHold) Reset() {
 	*x = EndHold{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2159,7 +2325,7 @@ func (x *EndHold) String() string {
 func (*EndHold) ProtoMessage() {}
 
 func (x *EndHold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2172,7 +2338,7 @@ func (x *EndHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHold.ProtoReflect.Descriptor instead.
 func (*EndHold) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EndHold) GetKey() *Key {
@@ -2203,7 +2369,7 @@ type MockInstance struct {
 
 func (x *MockInstance) Reset() {
 	*x = MockInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2381,7 @@ func (x *MockInstance) String() string {
 func (*MockInstance) ProtoMessage() {}
 
 func (x *MockInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2394,7 @@ func (x *MockInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MockInstance.ProtoReflect.Descriptor instead.
 func (*MockInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MockInstance) GetKey() *Key {
@@ -2299,7 +2465,7 @@ type StepRef struct {
 
 func (x *StepRef) Reset() {
 	*x = StepRef{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2311,7 +2477,7 @@ func (x *StepRef) String() string {
 func (*StepRef) ProtoMessage() {}
 
 func (x *StepRef) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2324,7 +2490,7 @@ func (x *StepRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRef.ProtoReflect.Descriptor instead.
 func (*StepRef) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StepRef) GetKey() *Key {
@@ -2358,7 +2524,7 @@ type RecordVerdict struct {
 
 func (x *RecordVerdict) Reset() {
 	*x = RecordVerdict{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2370,7 +2536,7 @@ func (x *RecordVerdict) String() string {
 func (*RecordVerdict) ProtoMessage() {}
 
 func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2383,7 +2549,7 @@ func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
 func (*RecordVerdict) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RecordVerdict) GetStep() *StepRef {
@@ -2405,14 +2571,16 @@ func (x *RecordVerdict) GetJudgement() *v1.Judgement {
 type FireTimeout struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The last step of the instance. If another step has followed, the command has no effect.
-	Step          *StepRef `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Step *StepRef `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	// Only deadlines before this time pass, in Unix nanoseconds. 0 means the time of the entry.
+	Until         int64 `protobuf:"varint,40,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FireTimeout) Reset() {
 	*x = FireTimeout{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2592,7 @@ func (x *FireTimeout) String() string {
 func (*FireTimeout) ProtoMessage() {}
 
 func (x *FireTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2605,7 @@ func (x *FireTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimeout.ProtoReflect.Descriptor instead.
 func (*FireTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FireTimeout) GetStep() *StepRef {
@@ -2445,6 +2613,13 @@ func (x *FireTimeout) GetStep() *StepRef {
 		return x.Step
 	}
 	return nil
+}
+
+func (x *FireTimeout) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
 }
 
 // PruneInstance removes an instance that has had no step for its prune timeout, by the
@@ -2459,7 +2634,7 @@ type PruneInstance struct {
 
 func (x *PruneInstance) Reset() {
 	*x = PruneInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2646,7 @@ func (x *PruneInstance) String() string {
 func (*PruneInstance) ProtoMessage() {}
 
 func (x *PruneInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +2659,7 @@ func (x *PruneInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneInstance.ProtoReflect.Descriptor instead.
 func (*PruneInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PruneInstance) GetStep() *StepRef {
@@ -2510,7 +2685,7 @@ type DeleteInstance struct {
 
 func (x *DeleteInstance) Reset() {
 	*x = DeleteInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2697,7 @@ func (x *DeleteInstance) String() string {
 func (*DeleteInstance) ProtoMessage() {}
 
 func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +2710,7 @@ func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstance.ProtoReflect.Descriptor instead.
 func (*DeleteInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteInstance) GetKey() *Key {
@@ -2585,7 +2760,7 @@ type SpecKey struct {
 
 func (x *SpecKey) Reset() {
 	*x = SpecKey{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2772,7 @@ func (x *SpecKey) String() string {
 func (*SpecKey) ProtoMessage() {}
 
 func (x *SpecKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2785,7 @@ func (x *SpecKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecKey.ProtoReflect.Descriptor instead.
 func (*SpecKey) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SpecKey) GetNamespace() string {
@@ -2648,7 +2823,7 @@ type VersionedTransition struct {
 
 func (x *VersionedTransition) Reset() {
 	*x = VersionedTransition{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2660,7 +2835,7 @@ func (x *VersionedTransition) String() string {
 func (*VersionedTransition) ProtoMessage() {}
 
 func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +2848,7 @@ func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedTransition.ProtoReflect.Descriptor instead.
 func (*VersionedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *VersionedTransition) GetTransition() *v1.Transition {
@@ -2715,7 +2890,7 @@ type ModelContent struct {
 
 func (x *ModelContent) Reset() {
 	*x = ModelContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2902,7 @@ func (x *ModelContent) String() string {
 func (*ModelContent) ProtoMessage() {}
 
 func (x *ModelContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2915,7 @@ func (x *ModelContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelContent.ProtoReflect.Descriptor instead.
 func (*ModelContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ModelContent) GetVersion() uint64 {
@@ -2794,7 +2969,7 @@ type SpecificationContent struct {
 
 func (x *SpecificationContent) Reset() {
 	*x = SpecificationContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2981,7 @@ func (x *SpecificationContent) String() string {
 func (*SpecificationContent) ProtoMessage() {}
 
 func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2994,7 @@ func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationContent.ProtoReflect.Descriptor instead.
 func (*SpecificationContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SpecificationContent) GetSpecification() *v1.Specification {
@@ -2865,7 +3040,7 @@ type FrontierTable struct {
 
 func (x *FrontierTable) Reset() {
 	*x = FrontierTable{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +3052,7 @@ func (x *FrontierTable) String() string {
 func (*FrontierTable) ProtoMessage() {}
 
 func (x *FrontierTable) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +3065,7 @@ func (x *FrontierTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierTable.ProtoReflect.Descriptor instead.
 func (*FrontierTable) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FrontierTable) GetActions() []string {
@@ -2927,7 +3102,7 @@ type FrontierPlace struct {
 
 func (x *FrontierPlace) Reset() {
 	*x = FrontierPlace{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3114,7 @@ func (x *FrontierPlace) String() string {
 func (*FrontierPlace) ProtoMessage() {}
 
 func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3127,7 @@ func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierPlace.ProtoReflect.Descriptor instead.
 func (*FrontierPlace) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FrontierPlace) GetActions() []uint32 {
@@ -2986,7 +3161,7 @@ type InstallSpecification struct {
 
 func (x *InstallSpecification) Reset() {
 	*x = InstallSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2998,7 +3173,7 @@ func (x *InstallSpecification) String() string {
 func (*InstallSpecification) ProtoMessage() {}
 
 func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3011,7 +3186,7 @@ func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSpecification.ProtoReflect.Descriptor instead.
 func (*InstallSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *InstallSpecification) GetSpec() *SpecKey {
@@ -3054,7 +3229,7 @@ type ExtendModel struct {
 
 func (x *ExtendModel) Reset() {
 	*x = ExtendModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3066,7 +3241,7 @@ func (x *ExtendModel) String() string {
 func (*ExtendModel) ProtoMessage() {}
 
 func (x *ExtendModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3079,7 +3254,7 @@ func (x *ExtendModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendModel.ProtoReflect.Descriptor instead.
 func (*ExtendModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExtendModel) GetSpec() *SpecKey {
@@ -3111,7 +3286,7 @@ type SetModelMode struct {
 
 func (x *SetModelMode) Reset() {
 	*x = SetModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3298,7 @@ func (x *SetModelMode) String() string {
 func (*SetModelMode) ProtoMessage() {}
 
 func (x *SetModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3311,7 @@ func (x *SetModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModelMode.ProtoReflect.Descriptor instead.
 func (*SetModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetModelMode) GetSpec() *SpecKey {
@@ -3180,7 +3355,7 @@ type SetRetention struct {
 
 func (x *SetRetention) Reset() {
 	*x = SetRetention{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3192,7 +3367,7 @@ func (x *SetRetention) String() string {
 func (*SetRetention) ProtoMessage() {}
 
 func (x *SetRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3205,7 +3380,7 @@ func (x *SetRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetention.ProtoReflect.Descriptor instead.
 func (*SetRetention) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetRetention) GetReports() uint64 {
@@ -3241,7 +3416,7 @@ type DropSpecification struct {
 
 func (x *DropSpecification) Reset() {
 	*x = DropSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3253,7 +3428,7 @@ func (x *DropSpecification) String() string {
 func (*DropSpecification) ProtoMessage() {}
 
 func (x *DropSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3266,7 +3441,7 @@ func (x *DropSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSpecification.ProtoReflect.Descriptor instead.
 func (*DropSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DropSpecification) GetSpec() *SpecKey {
@@ -3286,7 +3461,7 @@ type AcknowledgeOutbox struct {
 
 func (x *AcknowledgeOutbox) Reset() {
 	*x = AcknowledgeOutbox{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3473,7 @@ func (x *AcknowledgeOutbox) String() string {
 func (*AcknowledgeOutbox) ProtoMessage() {}
 
 func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3486,7 @@ func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOutbox.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOutbox) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AcknowledgeOutbox) GetThrough() uint64 {
@@ -3335,7 +3510,7 @@ type OutboxItem struct {
 
 func (x *OutboxItem) Reset() {
 	*x = OutboxItem{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3522,7 @@ func (x *OutboxItem) String() string {
 func (*OutboxItem) ProtoMessage() {}
 
 func (x *OutboxItem) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3535,7 @@ func (x *OutboxItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxItem.ProtoReflect.Descriptor instead.
 func (*OutboxItem) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *OutboxItem) GetId() uint64 {
@@ -3405,7 +3580,7 @@ type Deviation struct {
 
 func (x *Deviation) Reset() {
 	*x = Deviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3417,7 +3592,7 @@ func (x *Deviation) String() string {
 func (*Deviation) ProtoMessage() {}
 
 func (x *Deviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3430,7 +3605,7 @@ func (x *Deviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deviation.ProtoReflect.Descriptor instead.
 func (*Deviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Deviation) GetVerdict() v1.Verdict {
@@ -3496,7 +3671,7 @@ type FormCluster struct {
 
 func (x *FormCluster) Reset() {
 	*x = FormCluster{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3508,7 +3683,7 @@ func (x *FormCluster) String() string {
 func (*FormCluster) ProtoMessage() {}
 
 func (x *FormCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3521,7 +3696,7 @@ func (x *FormCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormCluster.ProtoReflect.Descriptor instead.
 func (*FormCluster) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FormCluster) GetClusterId() string {
@@ -3616,7 +3791,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3803,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3816,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Settings) GetReportRetention() uint64 {
@@ -3693,7 +3868,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3705,7 +3880,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3718,7 +3893,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChangeSettings) GetReportRetention() uint64 {
@@ -3767,7 +3942,7 @@ type RetireSpecification struct {
 
 func (x *RetireSpecification) Reset() {
 	*x = RetireSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3779,7 +3954,7 @@ func (x *RetireSpecification) String() string {
 func (*RetireSpecification) ProtoMessage() {}
 
 func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3792,7 +3967,7 @@ func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSpecification.ProtoReflect.Descriptor instead.
 func (*RetireSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RetireSpecification) GetSpec() *SpecKey {
@@ -3814,7 +3989,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +4001,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +4014,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SlotRange) GetFirst() uint32 {
@@ -3879,7 +4054,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +4066,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +4079,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Node) GetId() string {
@@ -3968,7 +4143,7 @@ type ShardPlacement struct {
 
 func (x *ShardPlacement) Reset() {
 	*x = ShardPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3980,7 +4155,7 @@ func (x *ShardPlacement) String() string {
 func (*ShardPlacement) ProtoMessage() {}
 
 func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3993,7 +4168,7 @@ func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardPlacement.ProtoReflect.Descriptor instead.
 func (*ShardPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ShardPlacement) GetShard() uint32 {
@@ -4026,7 +4201,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4038,7 +4213,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4051,7 +4226,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RegisterNode) GetNode() *Node {
@@ -4070,7 +4245,7 @@ type MarkShardFormed struct {
 
 func (x *MarkShardFormed) Reset() {
 	*x = MarkShardFormed{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4082,7 +4257,7 @@ func (x *MarkShardFormed) String() string {
 func (*MarkShardFormed) ProtoMessage() {}
 
 func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4095,7 +4270,7 @@ func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkShardFormed.ProtoReflect.Descriptor instead.
 func (*MarkShardFormed) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *MarkShardFormed) GetShard() uint32 {
@@ -4116,7 +4291,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4128,7 +4303,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4141,7 +4316,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -4169,7 +4344,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4181,7 +4356,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4194,7 +4369,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ForgetNode) GetNode() string {
@@ -4215,7 +4390,7 @@ type PlaceReplica struct {
 
 func (x *PlaceReplica) Reset() {
 	*x = PlaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4227,7 +4402,7 @@ func (x *PlaceReplica) String() string {
 func (*PlaceReplica) ProtoMessage() {}
 
 func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4240,7 +4415,7 @@ func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplica.ProtoReflect.Descriptor instead.
 func (*PlaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PlaceReplica) GetShard() uint32 {
@@ -4269,7 +4444,7 @@ type UnplaceReplica struct {
 
 func (x *UnplaceReplica) Reset() {
 	*x = UnplaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4281,7 +4456,7 @@ func (x *UnplaceReplica) String() string {
 func (*UnplaceReplica) ProtoMessage() {}
 
 func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4294,7 +4469,7 @@ func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnplaceReplica.ProtoReflect.Descriptor instead.
 func (*UnplaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *UnplaceReplica) GetShard() uint32 {
@@ -4325,7 +4500,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4512,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4525,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SetPlacement) GetPaused() bool {
@@ -4386,7 +4561,7 @@ type ApplySpecification struct {
 
 func (x *ApplySpecification) Reset() {
 	*x = ApplySpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4398,7 +4573,7 @@ func (x *ApplySpecification) String() string {
 func (*ApplySpecification) ProtoMessage() {}
 
 func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4411,7 +4586,7 @@ func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecification.ProtoReflect.Descriptor instead.
 func (*ApplySpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ApplySpecification) GetNamespace() string {
@@ -4446,7 +4621,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4458,7 +4633,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4471,7 +4646,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -4496,7 +4671,7 @@ type IntroduceSpecification struct {
 
 func (x *IntroduceSpecification) Reset() {
 	*x = IntroduceSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4508,7 +4683,7 @@ func (x *IntroduceSpecification) String() string {
 func (*IntroduceSpecification) ProtoMessage() {}
 
 func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4521,7 +4696,7 @@ func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceSpecification.ProtoReflect.Descriptor instead.
 func (*IntroduceSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *IntroduceSpecification) GetNamespace() string {
@@ -4560,7 +4735,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +4747,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +4760,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Introduction) GetSpecification() *v1.Specification {
@@ -4626,7 +4801,7 @@ type DeleteSpecification struct {
 
 func (x *DeleteSpecification) Reset() {
 	*x = DeleteSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4638,7 +4813,7 @@ func (x *DeleteSpecification) String() string {
 func (*DeleteSpecification) ProtoMessage() {}
 
 func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4651,7 +4826,7 @@ func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecification.ProtoReflect.Descriptor instead.
 func (*DeleteSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeleteSpecification) GetNamespace() string {
@@ -4681,7 +4856,7 @@ type ImportModel struct {
 
 func (x *ImportModel) Reset() {
 	*x = ImportModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4868,7 @@ func (x *ImportModel) String() string {
 func (*ImportModel) ProtoMessage() {}
 
 func (x *ImportModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4881,7 @@ func (x *ImportModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModel.ProtoReflect.Descriptor instead.
 func (*ImportModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ImportModel) GetNamespace() string {
@@ -4750,7 +4925,7 @@ type ModelImport struct {
 
 func (x *ModelImport) Reset() {
 	*x = ModelImport{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4762,7 +4937,7 @@ func (x *ModelImport) String() string {
 func (*ModelImport) ProtoMessage() {}
 
 func (x *ModelImport) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4775,7 +4950,7 @@ func (x *ModelImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelImport.ProtoReflect.Descriptor instead.
 func (*ModelImport) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ModelImport) GetTransitions() []*v1.Transition {
@@ -4846,7 +5021,7 @@ type AcceptDeviations struct {
 
 func (x *AcceptDeviations) Reset() {
 	*x = AcceptDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4858,7 +5033,7 @@ func (x *AcceptDeviations) String() string {
 func (*AcceptDeviations) ProtoMessage() {}
 
 func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4871,7 +5046,7 @@ func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviations.ProtoReflect.Descriptor instead.
 func (*AcceptDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AcceptDeviations) GetSpec() *SpecKey {
@@ -4930,7 +5105,7 @@ type RejectDeviations struct {
 
 func (x *RejectDeviations) Reset() {
 	*x = RejectDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4942,7 +5117,7 @@ func (x *RejectDeviations) String() string {
 func (*RejectDeviations) ProtoMessage() {}
 
 func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4955,7 +5130,7 @@ func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviations.ProtoReflect.Descriptor instead.
 func (*RejectDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RejectDeviations) GetSpec() *SpecKey {
@@ -4997,7 +5172,7 @@ type WithdrawAcceptances struct {
 
 func (x *WithdrawAcceptances) Reset() {
 	*x = WithdrawAcceptances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5009,7 +5184,7 @@ func (x *WithdrawAcceptances) String() string {
 func (*WithdrawAcceptances) ProtoMessage() {}
 
 func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5022,7 +5197,7 @@ func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawAcceptances.ProtoReflect.Descriptor instead.
 func (*WithdrawAcceptances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *WithdrawAcceptances) GetSpec() *SpecKey {
@@ -5050,7 +5225,7 @@ type ChangeModelMode struct {
 
 func (x *ChangeModelMode) Reset() {
 	*x = ChangeModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5062,7 +5237,7 @@ func (x *ChangeModelMode) String() string {
 func (*ChangeModelMode) ProtoMessage() {}
 
 func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5075,7 +5250,7 @@ func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeModelMode.ProtoReflect.Descriptor instead.
 func (*ChangeModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ChangeModelMode) GetSpec() *SpecKey {
@@ -5126,7 +5301,7 @@ type FinishSeal struct {
 
 func (x *FinishSeal) Reset() {
 	*x = FinishSeal{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5138,7 +5313,7 @@ func (x *FinishSeal) String() string {
 func (*FinishSeal) ProtoMessage() {}
 
 func (x *FinishSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5151,7 +5326,7 @@ func (x *FinishSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSeal.ProtoReflect.Descriptor instead.
 func (*FinishSeal) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *FinishSeal) GetSpec() *SpecKey {
@@ -5191,7 +5366,7 @@ type ReportShard struct {
 
 func (x *ReportShard) Reset() {
 	*x = ReportShard{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5203,7 +5378,7 @@ func (x *ReportShard) String() string {
 func (*ReportShard) ProtoMessage() {}
 
 func (x *ReportShard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5216,7 +5391,7 @@ func (x *ReportShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShard.ProtoReflect.Descriptor instead.
 func (*ReportShard) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReportShard) GetShard() uint32 {
@@ -5266,7 +5441,7 @@ type ModelAcknowledgement struct {
 
 func (x *ModelAcknowledgement) Reset() {
 	*x = ModelAcknowledgement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5278,7 +5453,7 @@ func (x *ModelAcknowledgement) String() string {
 func (*ModelAcknowledgement) ProtoMessage() {}
 
 func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5291,7 +5466,7 @@ func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelAcknowledgement.ProtoReflect.Descriptor instead.
 func (*ModelAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ModelAcknowledgement) GetSpec() *SpecKey {
@@ -5322,7 +5497,7 @@ type JudgeDeviation struct {
 
 func (x *JudgeDeviation) Reset() {
 	*x = JudgeDeviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5334,7 +5509,7 @@ func (x *JudgeDeviation) String() string {
 func (*JudgeDeviation) ProtoMessage() {}
 
 func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5347,7 +5522,7 @@ func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeDeviation.ProtoReflect.Descriptor instead.
 func (*JudgeDeviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *JudgeDeviation) GetSpec() *SpecKey {
@@ -5390,7 +5565,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5402,7 +5577,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5415,7 +5590,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Token) GetId() string {
@@ -5477,7 +5652,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5489,7 +5664,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5502,7 +5677,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PutToken) GetToken() *Token {
@@ -5521,7 +5696,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5533,7 +5708,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5546,7 +5721,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -5572,7 +5747,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5584,7 +5759,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5597,7 +5772,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Change) GetTime() int64 {
@@ -5671,7 +5846,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5683,7 +5858,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5696,7 +5871,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Restore) GetRevision() uint64 {
@@ -5760,7 +5935,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5772,7 +5947,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5785,7 +5960,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -5815,7 +5990,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5827,7 +6002,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5840,7 +6015,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -5870,7 +6045,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5882,7 +6057,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5895,7 +6070,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -5933,7 +6108,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5945,7 +6120,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5958,7 +6133,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Note) GetName() string {
@@ -5998,7 +6173,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6010,7 +6185,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6023,7 +6198,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -6065,7 +6240,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6077,7 +6252,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6090,7 +6265,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -6117,7 +6292,7 @@ type SetShards struct {
 
 func (x *SetShards) Reset() {
 	*x = SetShards{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6129,7 +6304,7 @@ func (x *SetShards) String() string {
 func (*SetShards) ProtoMessage() {}
 
 func (x *SetShards) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6142,7 +6317,7 @@ func (x *SetShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetShards.ProtoReflect.Descriptor instead.
 func (*SetShards) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SetShards) GetShards() uint32 {
@@ -6174,7 +6349,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6186,7 +6361,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6199,7 +6374,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Split) GetParent() uint32 {
@@ -6266,7 +6441,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\x82\x1e\n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xca\x1e\n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
 	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12)\n" +
@@ -6331,8 +6506,20 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"beginSplit\x12:\n" +
 	"\ffinish_split\x18\xa3\x06 \x01(\v2\x14.spex.state.v1.SplitH\x00R\vfinishSplit\x12B\n" +
 	"\x0fbegin_migration\x18\x89\x04 \x01(\v2\x16.spex.state.v1.SpecKeyH\x00R\x0ebeginMigration\x12I\n" +
-	"\x0fmark_deviations\x18\x84\a \x01(\v2\x1d.spex.state.v1.MarkDeviationsH\x00R\x0emarkDeviationsB\x06\n" +
-	"\x04kind\"G\n" +
+	"\x0fmark_deviations\x18\x84\a \x01(\v2\x1d.spex.state.v1.MarkDeviationsH\x00R\x0emarkDeviations\x12F\n" +
+	"\x0eset_watermarks\x18\xac\a \x01(\v2\x1c.spex.state.v1.SetWatermarksH\x00R\rsetWatermarksB\x06\n" +
+	"\x04kind\"m\n" +
+	"\rSetWatermarks\x12*\n" +
+	"\x03set\x18\x01 \x03(\v2\x18.spex.state.v1.WatermarkR\x03set\x120\n" +
+	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\xa0\x01\n" +
+	"\tWatermark\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x16\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\x12\x14\n" +
+	"\x05until\x18\x04 \x01(\x03R\x05until\x12\x1f\n" +
+	"\vcatching_up\x18\x05 \x01(\bR\n" +
+	"catchingUp\x12\x12\n" +
+	"\x04time\x18\x06 \x01(\x03R\x04time\"G\n" +
 	"\x0eMarkDeviations\x125\n" +
 	"\tdecisions\x18\x01 \x03(\v2\x17.spex.state.v1.DecisionR\tdecisions\"\x90\x02\n" +
 	"\bDecision\x12\x1c\n" +
@@ -6348,10 +6535,11 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\tseen_time\x18\n" +
 	" \x01(\x03R\bseenTime\x12\x1d\n" +
 	"\n" +
-	"seen_count\x18\v \x01(\x04R\tseenCount\"}\n" +
+	"seen_count\x18\v \x01(\x04R\tseenCount\"\x93\x01\n" +
 	"\x10MigrateInstances\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12=\n" +
-	"\tinstances\x18\x02 \x03(\v2\x1f.spex.state.v1.MigratedInstanceR\tinstances\"<\n" +
+	"\tinstances\x18\x02 \x03(\v2\x1f.spex.state.v1.MigratedInstanceR\tinstances\x12\x14\n" +
+	"\x05until\x18( \x01(\x03R\x05until\"<\n" +
 	"\x10MigratedInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\"3\n" +
@@ -6450,9 +6638,10 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\"s\n" +
 	"\rRecordVerdict\x12*\n" +
 	"\x04step\x18\x01 \x01(\v2\x16.spex.state.v1.StepRefR\x04step\x126\n" +
-	"\tjudgement\x18\x02 \x01(\v2\x18.spex.types.v1.JudgementR\tjudgement\"9\n" +
+	"\tjudgement\x18\x02 \x01(\v2\x18.spex.types.v1.JudgementR\tjudgement\"O\n" +
 	"\vFireTimeout\x12*\n" +
-	"\x04step\x18\x01 \x01(\v2\x16.spex.state.v1.StepRefR\x04step\";\n" +
+	"\x04step\x18\x01 \x01(\v2\x16.spex.state.v1.StepRefR\x04step\x12\x14\n" +
+	"\x05until\x18( \x01(\x03R\x05until\";\n" +
 	"\rPruneInstance\x12*\n" +
 	"\x04step\x18\x01 \x01(\v2\x16.spex.state.v1.StepRefR\x04step\"\xa9\x01\n" +
 	"\x0eDeleteInstance\x12$\n" +
@@ -6771,236 +6960,241 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
 	(Observation_Mode)(0),          // 2: spex.state.v1.Observation.Mode
 	(*Entry)(nil),                  // 3: spex.state.v1.Entry
 	(*Command)(nil),                // 4: spex.state.v1.Command
-	(*MarkDeviations)(nil),         // 5: spex.state.v1.MarkDeviations
-	(*Decision)(nil),               // 6: spex.state.v1.Decision
-	(*MigrateInstances)(nil),       // 7: spex.state.v1.MigrateInstances
-	(*MigratedInstance)(nil),       // 8: spex.state.v1.MigratedInstance
-	(*Lead)(nil),                   // 9: spex.state.v1.Lead
-	(*StageChunk)(nil),             // 10: spex.state.v1.StageChunk
-	(*Payload)(nil),                // 11: spex.state.v1.Payload
-	(*Key)(nil),                    // 12: spex.state.v1.Key
-	(*InitInstance)(nil),           // 13: spex.state.v1.InitInstance
-	(*Step)(nil),                   // 14: spex.state.v1.Step
-	(*Observation)(nil),            // 15: spex.state.v1.Observation
-	(*EndHold)(nil),                // 16: spex.state.v1.EndHold
-	(*MockInstance)(nil),           // 17: spex.state.v1.MockInstance
-	(*StepRef)(nil),                // 18: spex.state.v1.StepRef
-	(*RecordVerdict)(nil),          // 19: spex.state.v1.RecordVerdict
-	(*FireTimeout)(nil),            // 20: spex.state.v1.FireTimeout
-	(*PruneInstance)(nil),          // 21: spex.state.v1.PruneInstance
-	(*DeleteInstance)(nil),         // 22: spex.state.v1.DeleteInstance
-	(*SpecKey)(nil),                // 23: spex.state.v1.SpecKey
-	(*VersionedTransition)(nil),    // 24: spex.state.v1.VersionedTransition
-	(*ModelContent)(nil),           // 25: spex.state.v1.ModelContent
-	(*SpecificationContent)(nil),   // 26: spex.state.v1.SpecificationContent
-	(*FrontierTable)(nil),          // 27: spex.state.v1.FrontierTable
-	(*FrontierPlace)(nil),          // 28: spex.state.v1.FrontierPlace
-	(*InstallSpecification)(nil),   // 29: spex.state.v1.InstallSpecification
-	(*ExtendModel)(nil),            // 30: spex.state.v1.ExtendModel
-	(*SetModelMode)(nil),           // 31: spex.state.v1.SetModelMode
-	(*SetRetention)(nil),           // 32: spex.state.v1.SetRetention
-	(*DropSpecification)(nil),      // 33: spex.state.v1.DropSpecification
-	(*AcknowledgeOutbox)(nil),      // 34: spex.state.v1.AcknowledgeOutbox
-	(*OutboxItem)(nil),             // 35: spex.state.v1.OutboxItem
-	(*Deviation)(nil),              // 36: spex.state.v1.Deviation
-	(*FormCluster)(nil),            // 37: spex.state.v1.FormCluster
-	(*Settings)(nil),               // 38: spex.state.v1.Settings
-	(*ChangeSettings)(nil),         // 39: spex.state.v1.ChangeSettings
-	(*RetireSpecification)(nil),    // 40: spex.state.v1.RetireSpecification
-	(*SlotRange)(nil),              // 41: spex.state.v1.SlotRange
-	(*Node)(nil),                   // 42: spex.state.v1.Node
-	(*ShardPlacement)(nil),         // 43: spex.state.v1.ShardPlacement
-	(*RegisterNode)(nil),           // 44: spex.state.v1.RegisterNode
-	(*MarkShardFormed)(nil),        // 45: spex.state.v1.MarkShardFormed
-	(*SetNodeState)(nil),           // 46: spex.state.v1.SetNodeState
-	(*ForgetNode)(nil),             // 47: spex.state.v1.ForgetNode
-	(*PlaceReplica)(nil),           // 48: spex.state.v1.PlaceReplica
-	(*UnplaceReplica)(nil),         // 49: spex.state.v1.UnplaceReplica
-	(*SetPlacement)(nil),           // 50: spex.state.v1.SetPlacement
-	(*ApplySpecification)(nil),     // 51: spex.state.v1.ApplySpecification
-	(*RaiseFeatureLevel)(nil),      // 52: spex.state.v1.RaiseFeatureLevel
-	(*IntroduceSpecification)(nil), // 53: spex.state.v1.IntroduceSpecification
-	(*Introduction)(nil),           // 54: spex.state.v1.Introduction
-	(*DeleteSpecification)(nil),    // 55: spex.state.v1.DeleteSpecification
-	(*ImportModel)(nil),            // 56: spex.state.v1.ImportModel
-	(*ModelImport)(nil),            // 57: spex.state.v1.ModelImport
-	(*AcceptDeviations)(nil),       // 58: spex.state.v1.AcceptDeviations
-	(*RejectDeviations)(nil),       // 59: spex.state.v1.RejectDeviations
-	(*WithdrawAcceptances)(nil),    // 60: spex.state.v1.WithdrawAcceptances
-	(*ChangeModelMode)(nil),        // 61: spex.state.v1.ChangeModelMode
-	(*FinishSeal)(nil),             // 62: spex.state.v1.FinishSeal
-	(*ReportShard)(nil),            // 63: spex.state.v1.ReportShard
-	(*ModelAcknowledgement)(nil),   // 64: spex.state.v1.ModelAcknowledgement
-	(*JudgeDeviation)(nil),         // 65: spex.state.v1.JudgeDeviation
-	(*Token)(nil),                  // 66: spex.state.v1.Token
-	(*PutToken)(nil),               // 67: spex.state.v1.PutToken
-	(*RevokeToken)(nil),            // 68: spex.state.v1.RevokeToken
-	(*Change)(nil),                 // 69: spex.state.v1.Change
-	(*Restore)(nil),                // 70: spex.state.v1.Restore
-	(*EndRestore)(nil),             // 71: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 72: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 73: spex.state.v1.Backup
-	(*Note)(nil),                   // 74: spex.state.v1.Note
-	(*Erasure)(nil),                // 75: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 76: spex.state.v1.ErasedInstance
-	(*SetShards)(nil),              // 77: spex.state.v1.SetShards
-	(*Split)(nil),                  // 78: spex.state.v1.Split
-	nil,                            // 79: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 80: spex.state.v1.MockInstance.MetaEntry
-	(*v1.Position)(nil),            // 81: spex.types.v1.Position
-	(*v1.Judgement)(nil),           // 82: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 83: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 84: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 85: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 86: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 87: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 88: spex.types.v1.Grant
+	(*SetWatermarks)(nil),          // 5: spex.state.v1.SetWatermarks
+	(*Watermark)(nil),              // 6: spex.state.v1.Watermark
+	(*MarkDeviations)(nil),         // 7: spex.state.v1.MarkDeviations
+	(*Decision)(nil),               // 8: spex.state.v1.Decision
+	(*MigrateInstances)(nil),       // 9: spex.state.v1.MigrateInstances
+	(*MigratedInstance)(nil),       // 10: spex.state.v1.MigratedInstance
+	(*Lead)(nil),                   // 11: spex.state.v1.Lead
+	(*StageChunk)(nil),             // 12: spex.state.v1.StageChunk
+	(*Payload)(nil),                // 13: spex.state.v1.Payload
+	(*Key)(nil),                    // 14: spex.state.v1.Key
+	(*InitInstance)(nil),           // 15: spex.state.v1.InitInstance
+	(*Step)(nil),                   // 16: spex.state.v1.Step
+	(*Observation)(nil),            // 17: spex.state.v1.Observation
+	(*EndHold)(nil),                // 18: spex.state.v1.EndHold
+	(*MockInstance)(nil),           // 19: spex.state.v1.MockInstance
+	(*StepRef)(nil),                // 20: spex.state.v1.StepRef
+	(*RecordVerdict)(nil),          // 21: spex.state.v1.RecordVerdict
+	(*FireTimeout)(nil),            // 22: spex.state.v1.FireTimeout
+	(*PruneInstance)(nil),          // 23: spex.state.v1.PruneInstance
+	(*DeleteInstance)(nil),         // 24: spex.state.v1.DeleteInstance
+	(*SpecKey)(nil),                // 25: spex.state.v1.SpecKey
+	(*VersionedTransition)(nil),    // 26: spex.state.v1.VersionedTransition
+	(*ModelContent)(nil),           // 27: spex.state.v1.ModelContent
+	(*SpecificationContent)(nil),   // 28: spex.state.v1.SpecificationContent
+	(*FrontierTable)(nil),          // 29: spex.state.v1.FrontierTable
+	(*FrontierPlace)(nil),          // 30: spex.state.v1.FrontierPlace
+	(*InstallSpecification)(nil),   // 31: spex.state.v1.InstallSpecification
+	(*ExtendModel)(nil),            // 32: spex.state.v1.ExtendModel
+	(*SetModelMode)(nil),           // 33: spex.state.v1.SetModelMode
+	(*SetRetention)(nil),           // 34: spex.state.v1.SetRetention
+	(*DropSpecification)(nil),      // 35: spex.state.v1.DropSpecification
+	(*AcknowledgeOutbox)(nil),      // 36: spex.state.v1.AcknowledgeOutbox
+	(*OutboxItem)(nil),             // 37: spex.state.v1.OutboxItem
+	(*Deviation)(nil),              // 38: spex.state.v1.Deviation
+	(*FormCluster)(nil),            // 39: spex.state.v1.FormCluster
+	(*Settings)(nil),               // 40: spex.state.v1.Settings
+	(*ChangeSettings)(nil),         // 41: spex.state.v1.ChangeSettings
+	(*RetireSpecification)(nil),    // 42: spex.state.v1.RetireSpecification
+	(*SlotRange)(nil),              // 43: spex.state.v1.SlotRange
+	(*Node)(nil),                   // 44: spex.state.v1.Node
+	(*ShardPlacement)(nil),         // 45: spex.state.v1.ShardPlacement
+	(*RegisterNode)(nil),           // 46: spex.state.v1.RegisterNode
+	(*MarkShardFormed)(nil),        // 47: spex.state.v1.MarkShardFormed
+	(*SetNodeState)(nil),           // 48: spex.state.v1.SetNodeState
+	(*ForgetNode)(nil),             // 49: spex.state.v1.ForgetNode
+	(*PlaceReplica)(nil),           // 50: spex.state.v1.PlaceReplica
+	(*UnplaceReplica)(nil),         // 51: spex.state.v1.UnplaceReplica
+	(*SetPlacement)(nil),           // 52: spex.state.v1.SetPlacement
+	(*ApplySpecification)(nil),     // 53: spex.state.v1.ApplySpecification
+	(*RaiseFeatureLevel)(nil),      // 54: spex.state.v1.RaiseFeatureLevel
+	(*IntroduceSpecification)(nil), // 55: spex.state.v1.IntroduceSpecification
+	(*Introduction)(nil),           // 56: spex.state.v1.Introduction
+	(*DeleteSpecification)(nil),    // 57: spex.state.v1.DeleteSpecification
+	(*ImportModel)(nil),            // 58: spex.state.v1.ImportModel
+	(*ModelImport)(nil),            // 59: spex.state.v1.ModelImport
+	(*AcceptDeviations)(nil),       // 60: spex.state.v1.AcceptDeviations
+	(*RejectDeviations)(nil),       // 61: spex.state.v1.RejectDeviations
+	(*WithdrawAcceptances)(nil),    // 62: spex.state.v1.WithdrawAcceptances
+	(*ChangeModelMode)(nil),        // 63: spex.state.v1.ChangeModelMode
+	(*FinishSeal)(nil),             // 64: spex.state.v1.FinishSeal
+	(*ReportShard)(nil),            // 65: spex.state.v1.ReportShard
+	(*ModelAcknowledgement)(nil),   // 66: spex.state.v1.ModelAcknowledgement
+	(*JudgeDeviation)(nil),         // 67: spex.state.v1.JudgeDeviation
+	(*Token)(nil),                  // 68: spex.state.v1.Token
+	(*PutToken)(nil),               // 69: spex.state.v1.PutToken
+	(*RevokeToken)(nil),            // 70: spex.state.v1.RevokeToken
+	(*Change)(nil),                 // 71: spex.state.v1.Change
+	(*Restore)(nil),                // 72: spex.state.v1.Restore
+	(*EndRestore)(nil),             // 73: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 74: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 75: spex.state.v1.Backup
+	(*Note)(nil),                   // 76: spex.state.v1.Note
+	(*Erasure)(nil),                // 77: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 78: spex.state.v1.ErasedInstance
+	(*SetShards)(nil),              // 79: spex.state.v1.SetShards
+	(*Split)(nil),                  // 80: spex.state.v1.Split
+	nil,                            // 81: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 82: spex.state.v1.MockInstance.MetaEntry
+	(*v1.Position)(nil),            // 83: spex.types.v1.Position
+	(*v1.Judgement)(nil),           // 84: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 85: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 86: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 87: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 88: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 89: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 90: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
-	9,   // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
-	10,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	72,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	75,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
-	13,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
-	14,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	19,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	22,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	29,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	30,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	31,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	34,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	17,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	20,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	21,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	32,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	33,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	16,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	70,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
-	7,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	78,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
-	37,  // 22: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	44,  // 23: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	45,  // 24: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	51,  // 25: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	55,  // 26: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	56,  // 27: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	61,  // 28: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	63,  // 29: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	65,  // 30: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	58,  // 31: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	59,  // 32: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	60,  // 33: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	39,  // 34: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	40,  // 35: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	46,  // 36: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	47,  // 37: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	48,  // 38: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	49,  // 39: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	50,  // 40: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	52,  // 41: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	53,  // 42: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	62,  // 43: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	67,  // 44: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	68,  // 45: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	70,  // 46: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	71,  // 47: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	73,  // 48: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	74,  // 49: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	77,  // 50: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
-	78,  // 51: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
-	78,  // 52: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
-	23,  // 53: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
-	5,   // 54: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
-	6,   // 55: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
-	23,  // 56: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
-	8,   // 57: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
-	12,  // 58: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	79,  // 59: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	12,  // 60: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	15,  // 61: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
-	2,   // 62: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	81,  // 63: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	81,  // 64: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	12,  // 65: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	12,  // 66: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	80,  // 67: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	12,  // 68: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	18,  // 69: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	82,  // 70: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	18,  // 71: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	18,  // 72: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	12,  // 73: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	83,  // 74: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	24,  // 75: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	83,  // 76: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	84,  // 77: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	25,  // 78: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	27,  // 79: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	28,  // 80: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	23,  // 81: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	11,  // 82: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	85,  // 83: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	23,  // 84: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	11,  // 85: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	23,  // 86: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 87: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	23,  // 88: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	23,  // 89: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 90: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	36,  // 91: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	86,  // 92: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	18,  // 93: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	42,  // 94: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	43,  // 95: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	41,  // 96: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	38,  // 97: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	23,  // 98: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	42,  // 99: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 100: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	11,  // 101: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	11,  // 102: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	84,  // 103: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	83,  // 104: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	83,  // 105: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	11,  // 106: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	83,  // 107: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	83,  // 108: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	83,  // 109: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	23,  // 110: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 111: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	23,  // 112: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 113: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	23,  // 114: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	23,  // 115: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 116: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	23,  // 117: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	11,  // 118: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	35,  // 119: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	64,  // 120: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	23,  // 121: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	23,  // 122: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	23,  // 123: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 124: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	87,  // 125: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	88,  // 126: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	66,  // 127: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 128: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	38,  // 129: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	11,  // 130: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	76,  // 131: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	132, // [132:132] is the sub-list for method output_type
-	132, // [132:132] is the sub-list for method input_type
-	132, // [132:132] is the sub-list for extension type_name
-	132, // [132:132] is the sub-list for extension extendee
-	0,   // [0:132] is the sub-list for field type_name
+	11,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
+	12,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
+	74,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	77,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	15,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
+	16,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
+	21,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	24,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	31,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	32,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	33,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	36,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	19,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	22,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	23,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	34,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	35,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	18,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	72,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	9,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
+	80,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
+	39,  // 22: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	46,  // 23: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	47,  // 24: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	53,  // 25: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	57,  // 26: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	58,  // 27: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	63,  // 28: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	65,  // 29: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	67,  // 30: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	60,  // 31: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	61,  // 32: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	62,  // 33: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	41,  // 34: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	42,  // 35: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	48,  // 36: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	49,  // 37: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	50,  // 38: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	51,  // 39: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	52,  // 40: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	54,  // 41: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	55,  // 42: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	64,  // 43: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	69,  // 44: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	70,  // 45: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	72,  // 46: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	73,  // 47: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	75,  // 48: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	76,  // 49: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	79,  // 50: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	80,  // 51: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	80,  // 52: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	25,  // 53: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	7,   // 54: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
+	5,   // 55: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
+	6,   // 56: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
+	6,   // 57: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
+	8,   // 58: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
+	25,  // 59: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	10,  // 60: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	14,  // 61: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	81,  // 62: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	14,  // 63: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	17,  // 64: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
+	2,   // 65: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	83,  // 66: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	83,  // 67: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	14,  // 68: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	14,  // 69: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	82,  // 70: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	14,  // 71: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	20,  // 72: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	84,  // 73: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	20,  // 74: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	20,  // 75: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	14,  // 76: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	85,  // 77: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	26,  // 78: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	85,  // 79: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	86,  // 80: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	27,  // 81: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	29,  // 82: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	30,  // 83: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	25,  // 84: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 85: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	87,  // 86: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	25,  // 87: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 88: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	25,  // 89: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	87,  // 90: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	25,  // 91: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	25,  // 92: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	85,  // 93: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	38,  // 94: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	88,  // 95: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	20,  // 96: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	44,  // 97: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	45,  // 98: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	43,  // 99: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	40,  // 100: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	25,  // 101: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	44,  // 102: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 103: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	13,  // 104: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	13,  // 105: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	86,  // 106: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	85,  // 107: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	85,  // 108: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	13,  // 109: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	85,  // 110: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	85,  // 111: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	85,  // 112: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	25,  // 113: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	85,  // 114: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	25,  // 115: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	85,  // 116: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	25,  // 117: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	25,  // 118: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	87,  // 119: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	25,  // 120: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 121: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	37,  // 122: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	66,  // 123: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	25,  // 124: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	25,  // 125: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	25,  // 126: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	85,  // 127: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	89,  // 128: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	90,  // 129: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	68,  // 130: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 131: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	40,  // 132: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	13,  // 133: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	78,  // 134: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	135, // [135:135] is the sub-list for method output_type
+	135, // [135:135] is the sub-list for method input_type
+	135, // [135:135] is the sub-list for extension type_name
+	135, // [135:135] is the sub-list for extension extendee
+	0,   // [0:135] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -7063,20 +7257,21 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_FinishSplit)(nil),
 		(*Command_BeginMigration)(nil),
 		(*Command_MarkDeviations)(nil),
+		(*Command_SetWatermarks)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[8].OneofWrappers = []any{
+	file_spex_state_v1_command_proto_msgTypes[10].OneofWrappers = []any{
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[36].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[47].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[38].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   78,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

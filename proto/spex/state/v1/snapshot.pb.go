@@ -112,6 +112,7 @@ type Record struct {
 	//	*Record_Source
 	//	*Record_Ledger
 	//	*Record_Decision
+	//	*Record_Watermark
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -415,6 +416,15 @@ func (x *Record) GetDecision() *Decision {
 	return nil
 }
 
+func (x *Record) GetWatermark() *Watermark {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_Watermark); ok {
+			return x.Watermark
+		}
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -535,6 +545,10 @@ type Record_Decision struct {
 	Decision *Decision `protobuf:"bytes,901,opt,name=decision,proto3,oneof"`
 }
 
+type Record_Watermark struct {
+	Watermark *Watermark `protobuf:"bytes,940,opt,name=watermark,proto3,oneof"`
+}
+
 func (*Record_ShardHeader) isRecord_Kind() {}
 
 func (*Record_CatalogHeader) isRecord_Kind() {}
@@ -592,6 +606,8 @@ func (*Record_Source) isRecord_Kind() {}
 func (*Record_Ledger) isRecord_Kind() {}
 
 func (*Record_Decision) isRecord_Kind() {}
+
+func (*Record_Watermark) isRecord_Kind() {}
 
 // LedgerRecord counts the reports that say the same.
 type LedgerRecord struct {
@@ -1882,21 +1898,22 @@ func (x *MetaEntry) GetValue() string {
 // InstanceRecord is an identifier that is or was in use. Its history and its window
 // follow in their own records.
 type InstanceRecord struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Key            *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Incarnation    uint64                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Live           bool                   `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`
-	DeletedAt      int64                  `protobuf:"varint,4,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
-	Spec           *SpecKey               `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
-	Meta           []*MetaEntry           `protobuf:"bytes,6,rep,name=meta,proto3" json:"meta,omitempty"`
-	Seq            uint64                 `protobuf:"varint,7,opt,name=seq,proto3" json:"seq,omitempty"`
-	State          string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`
-	CreatedAt      int64                  `protobuf:"varint,9,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	OffModel       bool                   `protobuf:"varint,10,opt,name=off_model,json=offModel,proto3" json:"off_model,omitempty"`
-	Awaiting       uint32                 `protobuf:"varint,11,opt,name=awaiting,proto3" json:"awaiting,omitempty"`
-	InitRequestId  string                 `protobuf:"bytes,12,opt,name=init_request_id,json=initRequestId,proto3" json:"init_request_id,omitempty"`
-	InitHash       uint64                 `protobuf:"varint,13,opt,name=init_hash,json=initHash,proto3" json:"init_hash,omitempty"`
-	EvictedThrough int64                  `protobuf:"varint,14,opt,name=evicted_through,json=evictedThrough,proto3" json:"evicted_through,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Key         *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Incarnation uint64                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Live        bool                   `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`
+	DeletedAt   int64                  `protobuf:"varint,4,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
+	Spec        *SpecKey               `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
+	Meta        []*MetaEntry           `protobuf:"bytes,6,rep,name=meta,proto3" json:"meta,omitempty"`
+	Seq         uint64                 `protobuf:"varint,7,opt,name=seq,proto3" json:"seq,omitempty"`
+	// A tombstone has it if its instance came from a source and was pruned.
+	State          string `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`
+	CreatedAt      int64  `protobuf:"varint,9,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	OffModel       bool   `protobuf:"varint,10,opt,name=off_model,json=offModel,proto3" json:"off_model,omitempty"`
+	Awaiting       uint32 `protobuf:"varint,11,opt,name=awaiting,proto3" json:"awaiting,omitempty"`
+	InitRequestId  string `protobuf:"bytes,12,opt,name=init_request_id,json=initRequestId,proto3" json:"init_request_id,omitempty"`
+	InitHash       uint64 `protobuf:"varint,13,opt,name=init_hash,json=initHash,proto3" json:"init_hash,omitempty"`
+	EvictedThrough int64  `protobuf:"varint,14,opt,name=evicted_through,json=evictedThrough,proto3" json:"evicted_through,omitempty"`
 	// The sequence number of the first step of the history records.
 	FirstKept uint64 `protobuf:"varint,15,opt,name=first_kept,json=firstKept,proto3" json:"first_kept,omitempty"`
 	// The sequence number of the last step whose timeout was reported.
@@ -2370,7 +2387,11 @@ type RuleState struct {
 	Unchecked uint64 `protobuf:"varint,6,opt,name=unchecked,proto3" json:"unchecked,omitempty"`
 	Late      uint64 `protobuf:"varint,7,opt,name=late,proto3" json:"late,omitempty"`
 	// Only event times make deadlines pass.
-	EventClock    bool `protobuf:"varint,8,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	EventClock bool `protobuf:"varint,8,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
+	// The instance has an event clock, and a log has said that it was quiet until its end.
+	LogEnded bool `protobuf:"varint,40,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
+	// When the transition timeout passes, if the last step happened well before it was stored.
+	IdleDue       int64 `protobuf:"varint,41,opt,name=idle_due,json=idleDue,proto3" json:"idle_due,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2461,6 +2482,20 @@ func (x *RuleState) GetEventClock() bool {
 	return false
 }
 
+func (x *RuleState) GetLogEnded() bool {
+	if x != nil {
+		return x.LogEnded
+	}
+	return false
+}
+
+func (x *RuleState) GetIdleDue() int64 {
+	if x != nil {
+		return x.IdleDue
+	}
+	return 0
+}
+
 // RuleDeadline is a deadline whose step has not come. Times are unix nanoseconds.
 type RuleDeadline struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2478,8 +2513,12 @@ type RuleDeadline struct {
 	// It was reported, and stays so that a late step can withdraw the finding.
 	Overdue bool `protobuf:"varint,8,opt,name=overdue,proto3" json:"overdue,omitempty"`
 	// For a deadline that was overdue at a migration: the version that reported it, or that none did.
-	ReportedBy    uint64 `protobuf:"varint,520,opt,name=reported_by,json=reportedBy,proto3" json:"reported_by,omitempty"`
-	Unreported    bool   `protobuf:"varint,521,opt,name=unreported,proto3" json:"unreported,omitempty"`
+	ReportedBy uint64 `protobuf:"varint,520,opt,name=reported_by,json=reportedBy,proto3" json:"reported_by,omitempty"`
+	Unreported bool   `protobuf:"varint,521,opt,name=unreported,proto3" json:"unreported,omitempty"`
+	// The event time of the step that opened it; 0 if it had none, or before feature level 9.
+	Happened int64 `protobuf:"varint,40,opt,name=happened,proto3" json:"happened,omitempty"`
+	// The overdue deadline that a migration has replaced by this one. A late step can still withdraw its finding.
+	Earlier       *RuleDeadline `protobuf:"bytes,41,opt,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2582,6 +2621,20 @@ func (x *RuleDeadline) GetUnreported() bool {
 		return x.Unreported
 	}
 	return false
+}
+
+func (x *RuleDeadline) GetHappened() int64 {
+	if x != nil {
+		return x.Happened
+	}
+	return 0
+}
+
+func (x *RuleDeadline) GetEarlier() *RuleDeadline {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
 }
 
 // LostStepRecord is a held step that could not be applied.
@@ -4244,7 +4297,7 @@ var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\x9d\r\n" +
+	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\xd8\r\n" +
 	"\x06Record\x12?\n" +
 	"\fshard_header\x18\x01 \x01(\v2\x1a.spex.state.v1.ShardHeaderH\x00R\vshardHeader\x12E\n" +
 	"\x0ecatalog_header\x18\x02 \x01(\v2\x1c.spex.state.v1.CatalogHeaderH\x00R\rcatalogHeader\x122\n" +
@@ -4277,7 +4330,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0ferased_requests\x18\x91\x03 \x01(\v2\x1d.spex.state.v1.ErasedRequestsH\x00R\x0eerasedRequests\x126\n" +
 	"\x06source\x18\xd8\x04 \x01(\v2\x1b.spex.state.v1.SourceRecordH\x00R\x06source\x126\n" +
 	"\x06ledger\x18\x84\a \x01(\v2\x1b.spex.state.v1.LedgerRecordH\x00R\x06ledger\x126\n" +
-	"\bdecision\x18\x85\a \x01(\v2\x17.spex.state.v1.DecisionH\x00R\bdecisionB\x06\n" +
+	"\bdecision\x18\x85\a \x01(\v2\x17.spex.state.v1.DecisionH\x00R\bdecision\x129\n" +
+	"\twatermark\x18\xac\a \x01(\v2\x18.spex.state.v1.WatermarkH\x00R\twatermarkB\x06\n" +
 	"\x04kind\"\xc3\x03\n" +
 	"\fLedgerRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12-\n" +
@@ -4472,7 +4526,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +
 	"\x0erun_violations\x18\x03 \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\x127\n" +
 	"\tspecified\x18\x04 \x03(\v2\x19.spex.types.v1.TransitionR\tspecified\x12=\n" +
-	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xfd\x01\n" +
+	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xb5\x02\n" +
 	"\tRuleState\x12\x16\n" +
 	"\x06totals\x18\x01 \x01(\fR\x06totals\x129\n" +
 	"\tdeadlines\x18\x02 \x03(\v2\x1b.spex.state.v1.RuleDeadlineR\tdeadlines\x12\x1e\n" +
@@ -4484,7 +4538,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\tunchecked\x18\x06 \x01(\x04R\tunchecked\x12\x12\n" +
 	"\x04late\x18\a \x01(\x04R\x04late\x12\x1f\n" +
 	"\vevent_clock\x18\b \x01(\bR\n" +
-	"eventClock\"\x82\x02\n" +
+	"eventClock\x12\x1b\n" +
+	"\tlog_ended\x18( \x01(\bR\blogEnded\x12\x19\n" +
+	"\bidle_due\x18) \x01(\x03R\aidleDue\"\xd5\x02\n" +
 	"\fRuleDeadline\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\x11R\x04rule\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -4498,7 +4554,9 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"reportedBy\x12\x1f\n" +
 	"\n" +
 	"unreported\x18\x89\x04 \x01(\bR\n" +
-	"unreported\"\xed\x01\n" +
+	"unreported\x12\x1a\n" +
+	"\bhappened\x18( \x01(\x03R\bhappened\x125\n" +
+	"\aearlier\x18) \x01(\v2\x1b.spex.state.v1.RuleDeadlineR\aearlier\"\xed\x01\n" +
 	"\x0eLostStepRecord\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x129\n" +
@@ -4725,37 +4783,38 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*Change)(nil),              // 41: spex.state.v1.Change
 	(*Note)(nil),                // 42: spex.state.v1.Note
 	(*Decision)(nil),            // 43: spex.state.v1.Decision
-	(*SpecKey)(nil),             // 44: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 45: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 46: spex.types.v1.Transition
-	(*Restore)(nil),             // 47: spex.state.v1.Restore
-	(*Split)(nil),               // 48: spex.state.v1.Split
-	(*SlotRange)(nil),           // 49: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 50: spex.state.v1.Settings
-	(*Backup)(nil),              // 51: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 52: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 53: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 54: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 55: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 56: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 57: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 58: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 59: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 60: spex.types.v1.Consequences
-	(*Key)(nil),                 // 61: spex.state.v1.Key
-	(*v1.Position)(nil),         // 62: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 63: spex.types.v1.ErrorPolicy
-	(v1.LossReason)(0),          // 64: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 65: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 66: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 67: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 68: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 69: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 70: spex.types.v1.Effect
-	(*Step)(nil),                // 71: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 72: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 73: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 74: spex.state.v1.Erasure
+	(*Watermark)(nil),           // 44: spex.state.v1.Watermark
+	(*SpecKey)(nil),             // 45: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 46: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 47: spex.types.v1.Transition
+	(*Restore)(nil),             // 48: spex.state.v1.Restore
+	(*Split)(nil),               // 49: spex.state.v1.Split
+	(*SlotRange)(nil),           // 50: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 51: spex.state.v1.Settings
+	(*Backup)(nil),              // 52: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 53: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 54: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 55: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 56: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 57: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 58: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 59: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 60: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 61: spex.types.v1.Consequences
+	(*Key)(nil),                 // 62: spex.state.v1.Key
+	(*v1.Position)(nil),         // 63: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 64: spex.types.v1.ErrorPolicy
+	(v1.LossReason)(0),          // 65: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 66: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 67: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 68: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 69: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 70: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 71: spex.types.v1.Effect
+	(*Step)(nil),                // 72: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 73: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 74: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 75: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -4787,99 +4846,101 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	15,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
 	43,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	44,  // 29: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	45,  // 30: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	46,  // 31: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	28,  // 32: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	28,  // 33: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	47,  // 34: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	48,  // 35: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	48,  // 36: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	48,  // 37: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	49,  // 38: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	50,  // 39: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	47,  // 40: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	51,  // 41: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	48,  // 42: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	48,  // 43: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	44,  // 44: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 45: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	53,  // 46: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	54,  // 47: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	7,   // 48: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	55,  // 49: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	0,   // 50: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	56,  // 51: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	46,  // 52: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	57,  // 53: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	58,  // 54: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	58,  // 55: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	59,  // 56: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	20,  // 57: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	60,  // 58: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	11,  // 59: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	46,  // 60: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	61,  // 61: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	44,  // 62: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	12,  // 63: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	20,  // 64: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	19,  // 65: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	17,  // 66: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	16,  // 67: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	14,  // 68: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	62,  // 69: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	14,  // 70: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	20,  // 71: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	46,  // 72: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	63,  // 73: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	18,  // 74: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	46,  // 75: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	64,  // 76: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	65,  // 77: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	46,  // 78: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	57,  // 79: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	66,  // 80: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	67,  // 81: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	68,  // 82: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	69,  // 83: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	21,  // 84: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	57,  // 85: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	70,  // 86: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	23,  // 87: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	58,  // 88: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	44,  // 89: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	46,  // 90: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	20,  // 91: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	61,  // 92: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	27,  // 93: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	71,  // 94: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	44,  // 95: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	58,  // 96: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	46,  // 97: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	66,  // 98: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	45,  // 99: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	53,  // 100: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	20,  // 101: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	59,  // 102: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	67,  // 103: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	19,  // 104: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	68,  // 105: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	44,  // 106: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 107: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	44,  // 108: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	53,  // 109: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	46,  // 110: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	72,  // 111: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	46,  // 112: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	73,  // 113: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 114: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	44,  // 115: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 116: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	117, // [117:117] is the sub-list for method output_type
-	117, // [117:117] is the sub-list for method input_type
-	117, // [117:117] is the sub-list for extension type_name
-	117, // [117:117] is the sub-list for extension extendee
-	0,   // [0:117] is the sub-list for field type_name
+	44,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	45,  // 30: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	46,  // 31: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	47,  // 32: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	28,  // 33: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	28,  // 34: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	48,  // 35: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	49,  // 36: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	49,  // 37: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	49,  // 38: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	50,  // 39: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	51,  // 40: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	48,  // 41: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	52,  // 42: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	49,  // 43: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	49,  // 44: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	45,  // 45: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	53,  // 46: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	54,  // 47: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	55,  // 48: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	7,   // 49: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	56,  // 50: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	0,   // 51: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	57,  // 52: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	47,  // 53: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	58,  // 54: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	59,  // 55: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	59,  // 56: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	60,  // 57: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	20,  // 58: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	61,  // 59: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	11,  // 60: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	47,  // 61: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	62,  // 62: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	45,  // 63: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	12,  // 64: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	20,  // 65: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	19,  // 66: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	17,  // 67: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	16,  // 68: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	14,  // 69: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	63,  // 70: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	14,  // 71: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	20,  // 72: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	47,  // 73: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	64,  // 74: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	18,  // 75: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	18,  // 76: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.RuleDeadline
+	47,  // 77: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	65,  // 78: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	66,  // 79: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	47,  // 80: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	58,  // 81: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	67,  // 82: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	68,  // 83: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	69,  // 84: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	70,  // 85: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	21,  // 86: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	58,  // 87: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	71,  // 88: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	23,  // 89: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	59,  // 90: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	45,  // 91: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	47,  // 92: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	20,  // 93: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	62,  // 94: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	27,  // 95: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	72,  // 96: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	45,  // 97: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	59,  // 98: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	47,  // 99: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	67,  // 100: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	46,  // 101: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	54,  // 102: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	20,  // 103: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	60,  // 104: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	68,  // 105: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	19,  // 106: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	69,  // 107: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	45,  // 108: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	53,  // 109: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	45,  // 110: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	54,  // 111: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	47,  // 112: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	73,  // 113: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	47,  // 114: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	74,  // 115: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 116: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	45,  // 117: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	75,  // 118: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	119, // [119:119] is the sub-list for method output_type
+	119, // [119:119] is the sub-list for method input_type
+	119, // [119:119] is the sub-list for extension type_name
+	119, // [119:119] is the sub-list for extension extendee
+	0,   // [0:119] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -4918,6 +4979,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Source)(nil),
 		(*Record_Ledger)(nil),
 		(*Record_Decision)(nil),
+		(*Record_Watermark)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

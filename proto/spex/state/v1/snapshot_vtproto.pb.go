@@ -527,6 +527,25 @@ func (m *RuleState) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.IdleDue != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.IdleDue))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xc8
+	}
+	if m.LogEnded {
+		i--
+		if m.LogEnded {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xc0
+	}
 	if m.EventClock {
 		i--
 		if m.EventClock {
@@ -630,6 +649,25 @@ func (m *RuleDeadline) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ReportedBy))
 		i--
 		dAtA[i] = 0x20
+		i--
+		dAtA[i] = 0xc0
+	}
+	if m.Earlier != nil {
+		size, err := m.Earlier.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xca
+	}
+	if m.Happened != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Happened))
+		i--
+		dAtA[i] = 0x2
 		i--
 		dAtA[i] = 0xc0
 	}
@@ -1674,6 +1712,12 @@ func (m *RuleState) SizeVT() (n int) {
 	if m.EventClock {
 		n += 2
 	}
+	if m.LogEnded {
+		n += 3
+	}
+	if m.IdleDue != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.IdleDue))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1709,6 +1753,13 @@ func (m *RuleDeadline) SizeVT() (n int) {
 	}
 	if m.Overdue {
 		n += 2
+	}
+	if m.Happened != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Happened))
+	}
+	if m.Earlier != nil {
+		l = m.Earlier.SizeVT()
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.ReportedBy != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.ReportedBy))
@@ -3515,6 +3566,45 @@ func (m *RuleState) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.EventClock = bool(v != 0)
+		case 40:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LogEnded", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.LogEnded = bool(v != 0)
+		case 41:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field IdleDue", wireType)
+			}
+			m.IdleDue = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.IdleDue |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -3747,6 +3837,61 @@ func (m *RuleDeadline) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Overdue = bool(v != 0)
+		case 40:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Happened", wireType)
+			}
+			m.Happened = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Happened |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 41:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Earlier", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.Earlier == nil {
+				m.Earlier = &RuleDeadline{}
+			}
+			if err := m.Earlier.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		case 520:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field ReportedBy", wireType)

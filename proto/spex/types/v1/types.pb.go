@@ -558,6 +558,12 @@ const (
 	UncheckedReason_UNCHECKED_REASON_NO_TOTALS UncheckedReason = 5
 	// The instance has reached the limit on keys or totals.
 	UncheckedReason_UNCHECKED_REASON_LIMIT UncheckedReason = 6
+	// The step names only its state, and may have had several actions, which the rule tells apart.
+	UncheckedReason_UNCHECKED_REASON_AMBIGUOUS UncheckedReason = 7
+	// A step that nobody has seen may have opened a deadline: the instance was adopted or resynchronised.
+	UncheckedReason_UNCHECKED_REASON_UNSEEN UncheckedReason = 8
+	// The event time of the step is after its arrival, or before the step that opened its deadline.
+	UncheckedReason_UNCHECKED_REASON_IMPOSSIBLE_TIME UncheckedReason = 9
 )
 
 // Enum value maps for UncheckedReason.
@@ -570,15 +576,21 @@ var (
 		4: "UNCHECKED_REASON_NO_STEP",
 		5: "UNCHECKED_REASON_NO_TOTALS",
 		6: "UNCHECKED_REASON_LIMIT",
+		7: "UNCHECKED_REASON_AMBIGUOUS",
+		8: "UNCHECKED_REASON_UNSEEN",
+		9: "UNCHECKED_REASON_IMPOSSIBLE_TIME",
 	}
 	UncheckedReason_value = map[string]int32{
-		"UNCHECKED_REASON_UNSPECIFIED": 0,
-		"UNCHECKED_REASON_MISSING":     1,
-		"UNCHECKED_REASON_MALFORMED":   2,
-		"UNCHECKED_REASON_OVERFLOW":    3,
-		"UNCHECKED_REASON_NO_STEP":     4,
-		"UNCHECKED_REASON_NO_TOTALS":   5,
-		"UNCHECKED_REASON_LIMIT":       6,
+		"UNCHECKED_REASON_UNSPECIFIED":     0,
+		"UNCHECKED_REASON_MISSING":         1,
+		"UNCHECKED_REASON_MALFORMED":       2,
+		"UNCHECKED_REASON_OVERFLOW":        3,
+		"UNCHECKED_REASON_NO_STEP":         4,
+		"UNCHECKED_REASON_NO_TOTALS":       5,
+		"UNCHECKED_REASON_LIMIT":           6,
+		"UNCHECKED_REASON_AMBIGUOUS":       7,
+		"UNCHECKED_REASON_UNSEEN":          8,
+		"UNCHECKED_REASON_IMPOSSIBLE_TIME": 9,
 	}
 )
 
@@ -3506,7 +3518,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x10DATA_TYPE_NUMBER\x10\x02\x12\x12\n" +
 	"\x0eDATA_TYPE_TIME\x10\x03\x12\x16\n" +
 	"\x12DATA_TYPE_DURATION\x10\x04\x12\x12\n" +
-	"\x0eDATA_TYPE_BOOL\x10\x05*\xea\x01\n" +
+	"\x0eDATA_TYPE_BOOL\x10\x05*\xcd\x02\n" +
 	"\x0fUncheckedReason\x12 \n" +
 	"\x1cUNCHECKED_REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18UNCHECKED_REASON_MISSING\x10\x01\x12\x1e\n" +
@@ -3514,7 +3526,10 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x19UNCHECKED_REASON_OVERFLOW\x10\x03\x12\x1c\n" +
 	"\x18UNCHECKED_REASON_NO_STEP\x10\x04\x12\x1e\n" +
 	"\x1aUNCHECKED_REASON_NO_TOTALS\x10\x05\x12\x1a\n" +
-	"\x16UNCHECKED_REASON_LIMIT\x10\x06*\xb4\x01\n" +
+	"\x16UNCHECKED_REASON_LIMIT\x10\x06\x12\x1e\n" +
+	"\x1aUNCHECKED_REASON_AMBIGUOUS\x10\a\x12\x1b\n" +
+	"\x17UNCHECKED_REASON_UNSEEN\x10\b\x12$\n" +
+	" UNCHECKED_REASON_IMPOSSIBLE_TIME\x10\t*\xb4\x01\n" +
 	"\x06Effect\x12\x16\n" +
 	"\x12EFFECT_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fEFFECT_BEGAN\x10\x01\x12\x12\n" +

@@ -1,0 +1,21 @@
+package client
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// SetWatermark says how far a source of steps has read. Deadlines and timeouts of its specifications pass only behind that time, until a
+// request without specifications ends the source. It is idempotent, and needs the role writer. The client sets the namespace. Below
+// feature level 9, the error matches ErrFeatureLevel.
+func (c *Client) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+	req = proto.CloneOf(req)
+	req.Namespace = c.opts.Namespace
+	resp, err := unary(ctx, c, call{name: "SetWatermark"}, req, func(ep *endpoint) rpc[spexv1.SetWatermarkRequest, spexv1.SetWatermarkResponse] {
+		return spexv1.NewSourceServiceClient(ep.conn).SetWatermark
+	})
+	return resp, fromOlderServer(err, "keep a watermark")
+}

@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/wire/callctx"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// SetWatermark says how far a source has read. It leaves alone the specifications that the caller has no role for.
+func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+	if err := n.catalog.needLevel(ctx, feature.EventTime, "a watermark"); err != nil {
+		return nil, err
+	}
+	namespace, limits := req.GetNamespace(), callctx.LimitsFrom(ctx)
+	cmd, resp := &statev1.SetWatermarks{}, &spexv1.SetWatermarkResponse{}
+	for _, name := range req.GetSpecs() {
+		if !limits.Allow(namespace, name) {
+			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a watermark for the specification %q needs the role writer for it", name)
+		}
+		cmd.Set = append(cmd.Set, &statev1.Watermark{
+			Namespace: namespace, Spec: name, Source: req.GetSource(), Until: api.UnixNanos(req.GetReadUntil()), CatchingUp: req.GetReadUntil() == nil,
+		})
+	}
+	for _, w := range n.catalog.machine.Watermarks(namespace, "") {
+		if w.GetSource() == req.GetSource() && limits.Allow(namespace, w.GetSpec()) && !slices.Contains(req.GetSpecs(), w.GetSpec()) {
+			cmd.Remove, resp.Released = append(cmd.Remove, w), append(resp.Released, w.GetSpec())
+		}
+	}
+	if len(cmd.Set)+len(cmd.Remove) == 0 {
+		return resp, nil
+	}
+	res, err := n.catalog.propose(ctx, &statev1.Command{Kind: &statev1.Command_SetWatermarks{SetWatermarks: cmd}})
+	if err != nil {
+		return nil, err
+	}
+	if req.GetReadUntil() == nil { // the leaders of shards must know before its first step, and before the next list of deviations
+		n.awaitSpread(ctx, res.Index)
+	}
+	return resp, nil
+}

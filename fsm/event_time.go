@@ -1,0 +1,139 @@
+package fsm
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Package rules counts its deadlines from event times. This file does so for the transition timeout, whose index has the time at which
+// the last step was stored. If that step happened noticeably earlier, RuleState.IdleDue files the instance among the deadlines of rules.
+
+// noticeableLag is how late a transition timeout may be reported, so that a live step needs no second index.
+const noticeableLag = int64(time.Second)
+
+// timesOf returns the times of a request as rules see them.
+func (s *Shard) timesOf(req *request) rules.Step {
+	return rules.Step{Now: s.now, Arrived: req.arrived, EventTime: req.eventTime, ByEvents: s.level >= feature.EventTime}
+}
+
+// idleMet reports whether a request comes within a time of the last step of an instance, and when that time ends.
+func (s *Shard) idleMet(in *instance, within int64, req *request) (met, impossible bool, due int64) {
+	last, next := in.history.at(in.seq), s.timesOf(req)
+	opener := rules.Step{Now: last.time, Arrived: last.time, EventTime: last.eventTime, ByEvents: next.ByEvents}
+	d := opener.Deadline(within)
+	met, impossible = next.Meets(&d, false)
+	return met, impossible, d.Due
+}
+
+// endIdle reports the transition timeout that the step which is about to be added has missed, unless the timers have.
+func (s *Shard) endIdle(p *specState, key Key, in *instance, req *request) (impossible bool) {
+	if p.rules.timeout == 0 || in.history.len() == 0 || in.rules.GetEventClock() || req.step.afterGap() ||
+		req.eventTime == 0 && !req.sourced && in.rules.GetIdleDue() == 0 || p.ruleSet.Times(in.rules, in.state) {
+		return false
+	}
+	met, impossible, due := s.idleMet(in, p.rules.timeout, req)
+	// A program does not send again what a restore has lost.
+	if !met && in.timedOut != in.seq && s.counts(p, timeoutDeadline, in.state) && (req.sourced || in.history.at(in.seq).time >= s.restore.ended) {
+		s.reportTimeout(key, in, due)
+	}
+	return impossible
+}
+
+// beginIdle lets the transition timeout count from the event time of the last step.
+func (s *Shard) beginIdle(p *specState, in *instance) {
+	if in.rules != nil {
+		in.rules.IdleDue = 0
+	}
+	if p.rules.timeout == 0 || in.history.len() == 0 {
+		return
+	}
+	last := in.history.at(in.seq)
+	if last.eventTime == 0 || last.eventTime >= last.time-noticeableLag || in.rules.GetEventClock() || p.ruleSet.Times(in.rules, in.state) || s.idleLimit(p, in.state) == 0 {
+		return
+	}
+	if in.rules == nil {
+		in.rules = &statev1.RuleState{}
+	}
+	in.rules.IdleDue = last.eventTime + p.rules.timeout
+}
+
+// goLive puts an instance from a log on the clock of the cluster, if a step shows that it goes on in a running system.
+func (in *instance) goLive(req *request) (did bool) {
+	r := in.rules
+	if did = r.GetEventClock() && !req.fromLog && (req.sourced || r.LogEnded && (req.eventTime == 0 || req.eventTime >= req.arrived-rules.Skew)); did {
+		r.EventClock, r.LogEnded = false, false
+	}
+	return did
+}
+
+// countImpossible counts the last step of an instance, whose time cannot be true. It makes no report: a wrong clock would make one for each step.
+func (s *Shard) countImpossible(key Key, in *instance) {
+	last := in.history.at(in.seq)
+	s.ledger.Take(&statev1.ReportRecord{
+		Kind: rules.Unchecked, Spec: in.spec.Proto(), Step: in.ref(key).Proto(), Time: s.now, EventTime: last.eventTime,
+		Finding: &typesv1.Finding{Kind: rules.Unchecked, Reason: rules.ImpossibleTime, Seq: in.seq, Action: last.t.Action},
+	})
+}
+
+const (
+	// backlogPause is how long after the last old step a backlog counts as over.
+	backlogPause = int64(2 * time.Second)
+	// maxBacklogWait bounds how long deadlines wait for a backlog: a clock that is slow would make one without an end.
+	maxBacklogWait = int64(5 * time.Minute)
+)
+
+// backlogs knows for which versions old steps are arriving. The steps that close their deadlines are probably on the way, so
+// the leader lets these wait. It is no part of the state.
+type backlogs struct {
+	of map[SpecKey]backlog
+	// last is when the newest old step was stored.
+	last int64
+}
+
+// backlog has the times at which the first and the last of its steps were stored.
+type backlog struct{ first, last int64 }
+
+// note looks at the last step of an instance. It is old if its time is, or if it has opened a deadline that had passed already.
+func (b *backlogs) note(in *instance, now int64) {
+	at, idle := in.history.at(in.seq).eventTime, in.rules.GetIdleDue()
+	passed := func(d *statev1.RuleDeadline) bool { return d.Seq == in.seq && !d.Overdue && d.Due < now }
+	if at == 0 || in.rules == nil || in.rules.EventClock || at >= now-rules.Skew && (idle == 0 || idle >= now) && !slices.ContainsFunc(in.rules.Deadlines, passed) {
+		return
+	}
+	if b.of == nil || len(b.of) > MaxSpecificationVersions {
+		b.of = map[SpecKey]backlog{}
+	}
+	old := b.of[in.spec]
+	if now-old.last > backlogPause || now-old.first > maxBacklogWait+backlogPause {
+		old.first = now
+	}
+	b.of[in.spec], b.last = backlog{old.first, now}, now
+}
+
+// behind returns a Horizon that also waits for backlogs.
+func (b *backlogs) behind(h Horizon, now int64) Horizon {
+	return func(key SpecKey) int64 {
+		if one, ok := b.of[key]; ok && now-one.last <= backlogPause && now-one.first <= maxBacklogWait {
+			return math.MinInt64
+		}
+		return h.Of(key)
+	}
+}
+
+// A Horizon returns until when all steps of a specification are stored, in Unix nanoseconds. Only deadlines before that can pass.
+// With nil, no specification has a source that could be behind.
+type Horizon func(SpecKey) int64
+
+// Of calls h, which may be nil.
+func (h Horizon) Of(key SpecKey) int64 {
+	if h == nil {
+		return noDeadline
+	}
+	return h(key)
+}

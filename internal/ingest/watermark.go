@@ -1,0 +1,146 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/sys/signal"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	// watermarkEvery is how often a run tells Spex how far it has read.
+	watermarkEvery = time.Second
+	// flowingFor is how long after a record more may be about to come through a pipe.
+	flowingFor = 2 * time.Second
+)
+
+// progress finds out until when all that a source had is stored. It is safe for concurrent use.
+type progress struct {
+	mu sync.Mutex // guards the fields below
+	// waiting has what the source has reached and Spex has not, in order.
+	waiting []reached
+	// stored is zero until the source has caught up once.
+	stored time.Time
+	// lastEvent is the time of the newest step, which was queued at lastPut.
+	lastEvent *timestamppb.Timestamp
+	lastPut   time.Time
+}
+
+// reached says that the first steps steps of the queue are all that the source had at a time.
+type reached struct {
+	steps int64
+	at    time.Time
+}
+
+// saw notes the steps of a record.
+func (p *progress) saw(steps []*spexv1.TransitionRequest) {
+	if len(steps) > 0 {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.lastEvent, p.lastPut = steps[0].GetEventTime(), time.Time{}
+	}
+}
+
+func (p *progress) reach(r reached, sure bool, now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lastPut.IsZero() { // the clock is not read for each record
+		p.lastPut = now
+	}
+	if !sure && p.lastEvent != nil && now.Sub(p.lastPut) < flowingFor && p.lastEvent.AsTime().Before(r.at) {
+		r.at = p.lastEvent.AsTime()
+	}
+	if last := len(p.waiting) - 1; last >= 0 && p.waiting[last].steps == r.steps {
+		p.waiting = p.waiting[:last]
+	}
+	p.waiting = append(p.waiting, r)
+}
+
+// until returns until when all is stored, once so many steps are done. It is zero if that is not known.
+func (p *progress) until(done int64) time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := 0
+	for ; n < len(p.waiting) && p.waiting[n].steps <= done; n++ {
+		p.stored = p.waiting[n].at
+	}
+	p.waiting = slices.Delete(p.waiting, 0, n)
+	return p.stored
+}
+
+// Reached implements source.Timekeeper.
+func (p sink) Reached(at time.Time, sure bool) {
+	if p.SetWatermark != nil {
+		added, _ := p.queue.steps()
+		p.progress.reach(reached{added, at}, sure, time.Now())
+	}
+}
+
+// watermark tells Spex how far one run has read. It is for one goroutine at a time.
+type watermark struct {
+	*Pipeline
+	// kept is set once Spex may have a watermark of the run, failing while the log says that it takes none.
+	kept, failing bool
+	sent          time.Time
+}
+
+// begin says that the source is catching up.
+func (w *watermark) begin(ctx context.Context) { w.send(ctx, time.Time{}) }
+
+// keep moves the watermark until ctx ends.
+func (w *watermark) keep(ctx context.Context) {
+	for signal.Sleep(ctx, watermarkEvery) == nil {
+		_, done := w.queue.steps()
+		// A copy that stands by has nothing to say, and must not overrule the one that works.
+		if at := w.progress.until(done); w.failing || !at.Equal(w.sent) {
+			w.send(ctx, at)
+		}
+	}
+}
+
+func (w *watermark) send(ctx context.Context, at time.Time) {
+	req := &spexv1.SetWatermarkRequest{Source: w.Mapping.Name, Specs: w.Mapping.Specs()}
+	if until := at.Add(-w.Mapping.Delay); until.Unix() > 0 {
+		req.ReadUntil = timestamppb.New(until)
+	}
+	brief, cancel := context.WithTimeout(ctx, startPatience)
+	defer cancel()
+	_, err := w.SetWatermark(brief, req)
+	w.kept = w.kept || !errors.Is(err, client.ErrFeatureLevel)
+	switch failure, _ := errors.AsType[*client.Error](err); {
+	case err == nil:
+		w.sent = at
+	case w.failing || brief.Err() != nil || failure != nil && failure.Temporary(): // the lanes report outages
+	case errors.Is(err, client.ErrFeatureLevel):
+		w.Log.Warn("until all servers are upgraded, deadlines and timeouts count from the arrival of a step, so those that passed before it are missed", "error", w.Describe(err))
+	default:
+		w.Log.Warn("Spex does not take the watermark, so deadlines and timeouts may pass too early or wait", "error", w.Describe(err))
+	}
+	w.failing = err != nil
+}
+
+// end removes the watermark if the whole input is stored. Otherwise it says that deadlines wait.
+func (w *watermark) end(ctx context.Context, complete bool) error {
+	release := "spex ingest release " + w.Mapping.Name
+	if !w.kept {
+		return nil
+	}
+	if !complete {
+		w.Log.Info("deadlines and timeouts wait until this mapping runs again; if it will not, run '" + release + "'")
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopPatience+startPatience)
+	defer cancel()
+	if _, err := w.SetWatermark(ctx, &spexv1.SetWatermarkRequest{Source: w.Mapping.Name}); err != nil && !errors.Is(err, client.ErrFeatureLevel) {
+		return fmt.Errorf("all steps are stored, but deadlines and timeouts still wait for more: run '%s': %w", release, err)
+	}
+	return nil
+}

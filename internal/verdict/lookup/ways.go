@@ -1,0 +1,46 @@
+package lookup
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/spexio/spex/model"
+)
+
+// Ways returns the transitions that have an action and a target, sorted. Either may be empty, and then matches all.
+func (t *Table) Ways(action, to string) (ways []model.Transition) {
+	for target, entries := range t.whole.entries {
+		if to != "" && target != to {
+			continue
+		}
+		for _, e := range entries {
+			if action == "" || e.action == action {
+				ways = append(ways, model.Transition{From: e.state, Action: e.action, To: target})
+			}
+		}
+	}
+	slices.SortFunc(ways, model.Compare)
+	return slices.Compact(ways)
+}
+
+// Reentered reports whether a transition leads to the initial state, so that an instance there need not be new.
+func (t *Table) Reentered() bool { return len(t.whole.entries[t.initial]) > 0 }
+
+// ActionsBetween returns all actions that lead from one state to another, with any internal steps around them, sorted.
+func (t *Table) ActionsBetween(from, to string) []string { return t.whole.actionsBetween(from, to) }
+
+// Ahead returns the actions that an instance in a state may still take, sorted. known is false if the specification lacks the state.
+func (t *Table) Ahead(state string) (actions []string, known bool) {
+	g, seen, found := t.whole, map[string]bool{state: true}, map[string]bool{}
+	for next := []string{state}; len(next) > 0; next = next[1:] {
+		for _, action := range g.offers[next[0]] {
+			found[action] = true
+			for _, target := range g.targets[exit{next[0], action}] {
+				if !seen[target] {
+					seen[target], next = true, append(next, target)
+				}
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(found)), g.knows(state)
+}

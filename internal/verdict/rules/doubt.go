@@ -1,0 +1,50 @@
+package rules
+
+import (
+	"slices"
+	"strings"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+const (
+	ambiguous = typesv1.UncheckedReason_UNCHECKED_REASON_AMBIGUOUS
+	unseen    = typesv1.UncheckedReason_UNCHECKED_REASON_UNSEEN
+	// ImpossibleTime is the reason of a finding without a rule; see Result.Impossible.
+	ImpossibleTime = typesv1.UncheckedReason_UNCHECKED_REASON_IMPOSSIBLE_TIME
+)
+
+// doubt is for a step that may have had any of several actions. It returns the uses that hold for all of them. A rule that tells
+// them apart is unchecked.
+func (c *check) doubt() (certain []use) {
+	for _, r := range c.set.rules {
+		some, all := use{rule: r}, use{r, true, true, true}
+		for _, action := range c.Maybe {
+			var u use
+			if i := slices.IndexFunc(c.set.byAction[action], func(u use) bool { return u.rule == r }); i >= 0 {
+				u = c.set.byAction[action][i]
+			}
+			some.triggers, some.closes, some.counts = some.triggers || u.triggers, some.closes || u.closes, some.counts || u.counts
+			all.triggers, all.closes = all.triggers && u.triggers, all.closes && u.closes
+		}
+		if all.counts = false; some == all && c.Gap == nil {
+			if some.triggers || some.closes {
+				certain = append(certain, some)
+			}
+			continue
+		}
+		if some.counts {
+			c.state.Incomplete |= r.bit()
+		}
+		dropped := false
+		if key, why := c.key(r); all.closes && why == nil {
+			c.close(r.index, key)
+		} else if some.closes {
+			dropped = c.abandon(r, func(k string) bool { return why != nil || k == key })
+		}
+		if dropped || some.triggers && (c.Gap == nil || len(r.Expect) == 0) { // bridge has seen to deadlines
+			c.uncheck(r, &cause{reason: ambiguous, text: shortened(strings.Join(c.Maybe, ", "))})
+		}
+	}
+	return certain
+}

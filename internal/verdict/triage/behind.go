@@ -1,0 +1,59 @@
+package triage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/text/wording"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// A source counts as behind if its watermark has not moved for stillFor, or is older than behindBy.
+const stillFor, behindBy = 30 * time.Second, 5 * time.Minute
+
+// sourcesBehind has a blind spot for each source whose steps may be missing at a time.
+func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
+	for _, w := range marks {
+		still, at := now.Sub(time.Unix(0, w.Time)) > stillFor, time.Unix(0, w.Until)
+		if !w.CatchingUp && (!still && now.Sub(at) <= behindBy || req.GetUntil() != nil && !req.GetUntil().AsTime().After(at)) {
+			continue
+		}
+		b := &spexv1.BlindSpot{Kind: SourceBehind, Spec: w.Spec, Source: w.Source, Since: Timestamp(w.Until)}
+		why := fmt.Sprintf("the source %q is behind, and deadlines wait for it.", w.Source)
+		if still {
+			why = fmt.Sprintf("the source %q is behind or stopped, and deadlines wait for it. If it is gone for good, see 'spex ingest release'.", w.Source)
+		}
+		b.Text = "Not checked " + since(b) + ": " + why
+		list = append(list, b)
+	}
+	return list
+}
+
+// since says from when on the oldest of some sources has not been read.
+func since(behind ...*spexv1.BlindSpot) string {
+	oldest := slices.MinFunc(behind, func(a, b *spexv1.BlindSpot) int { return cmp.Compare(nanos(a.Since), nanos(b.Since)) })
+	if oldest.Since == nil {
+		return "to the end yet"
+	}
+	return "since " + oldest.Since.AsTime().Format("2006-01-02 15:04:05Z")
+}
+
+// timeSpots adds up what the shards say about the times of a specification.
+func (f Findings) timeSpots(spec string, req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
+	impossible := &spexv1.BlindSpot{Kind: ImpossibleTime, Spec: spec}
+	for _, b := range f.BlindSpots {
+		if b.Kind == ImpossibleTime && b.Spec == spec {
+			if impossible.Count += b.Count; nanos(b.Example.GetTime()) > nanos(impossible.Example.GetTime()) {
+				impossible.Example = b.Example
+			}
+		}
+	}
+	if impossible.Count > 0 && nanos(impossible.Example.GetTime()) >= nanos(req.GetSince()) {
+		impossible.Text = fmt.Sprintf("Deadlines may be wrong for %s with an impossible time.", wording.Count(impossible.Count, "step"))
+		list = append(list, impossible)
+	}
+	return list
+}

@@ -1,0 +1,27 @@
+package rpc
+
+import (
+	"context"
+
+	"github.com/spexio/spex/api"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Sources is an optional part of a Backend. NewAPIServer serves SourceService for a backend that has it.
+type Sources interface {
+	SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
+}
+
+// sourceServer serves SourceService.
+type sourceServer struct {
+	spexv1.UnimplementedSourceServiceServer
+	backend Sources
+}
+
+// SetWatermark says how far a source has read.
+func (s *sourceServer) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+	if err := api.CheckWatermark(req); err != nil {
+		return nil, err
+	}
+	return s.backend.SetWatermark(ctx, req)
+}
