@@ -5,25 +5,15 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/spexio/spex/internal/verdict/happened"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
-// exported returns the transitions for the file of a model.
-func exported(ctx context.Context, m Manager, info *spexv1.ModelInfo) ([]model.Transition, error) {
-	if seen, ok, err := happened.Read(ctx, m, info.GetSpec(), info.GetSpecVersion()); ok || err != nil {
-		return seen, err
-	}
-	_, transitions, err := m.GetModel(ctx, info.GetSpec(), info.GetSpecVersion())
-	return modelTransitions(transitions), err
-}
-
 // forbidden reports whether a learning model has transitions that its specification forbids. If
 // such a model were imported without learning, these transitions would become legal.
-func forbidden(ctx context.Context, m Manager, info *spexv1.ModelInfo, transitions []model.Transition) (bool, error) {
+func forbidden(ctx context.Context, m Manager, info *spexv1.ModelInfo, transitions []*typesv1.Transition) (bool, error) {
 	if info.GetMode() != typesv1.ModelMode_MODEL_MODE_LEARNING {
 		return false, nil // the seal or the import has decided about forbidden transitions
 	}
@@ -35,7 +25,7 @@ func forbidden(ctx context.Context, m Manager, info *spexv1.ModelInfo, transitio
 	if err != nil {
 		return false, err
 	}
-	found, _ := model.ForbiddenSteps(s, transitions, 1)
+	found, _ := model.ForbiddenSteps(s, modelTransitions(transitions), 1)
 	return len(found) > 0, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/internal/verdict/happened"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -126,7 +127,8 @@ func (c *Client) Models(ctx context.Context) ([]*spexv1.ModelInfo, error) {
 // transitions. ExportModels returns an error for a model that it cannot write (a .spex file cannot
 // have names with " --[" in them), and still writes the other models.
 //
-// With `model: specification`, a file has the transitions that instances took, also forbidden ones, and those that were accepted.
+// With `model: specification`, a second file, .NAME.happened, has the transitions that instances
+// took, also forbidden ones. `spex check` reads it.
 func (c *Client) ExportModels(ctx context.Context, dir string) ([]string, error) {
 	return ExportModels(ctx, c, dir)
 }
@@ -248,7 +250,7 @@ func ExportModels(ctx context.Context, m Manager, dir string) ([]string, error) 
 	var paths []string
 	var failures []error
 	for _, info := range slices.DeleteFunc(models, func(i *spexv1.ModelInfo) bool { return !exportable(i) }) {
-		transitions, err := exported(ctx, m, info)
+		_, transitions, err := m.GetModel(ctx, info.GetSpec(), info.GetSpecVersion())
 		if err != nil {
 			failures = append(failures, fmt.Errorf("client: export the model of %q: %w", info.GetSpec(), err))
 			break
@@ -258,7 +260,10 @@ func ExportModels(ctx context.Context, m Manager, dir string) ([]string, error) 
 			failures = append(failures, fmt.Errorf("client: export the model of %q: %w", info.GetSpec(), err))
 			break
 		}
-		path, err := writeModel(dir, &model.File{Spec: info.GetSpec(), Learning: open, Transitions: transitions})
+		path, err := writeModel(dir, &model.File{Spec: info.GetSpec(), Learning: open, Transitions: modelTransitions(transitions)})
+		if err == nil {
+			err = happened.Write(ctx, m, path, info)
+		}
 		if err != nil {
 			failures = append(failures, fmt.Errorf("client: export the model of %q: %w", info.GetSpec(), err))
 			continue

@@ -2,6 +2,7 @@ package local
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -9,7 +10,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-func TestAnExportHasWhatInstancesDid(t *testing.T) {
+func TestAnExportHasTheModelAndWhatInstancesDid(t *testing.T) {
 	ctx, m := testContext(t), open(t, Options{})
 	defer closed(t, m)
 	own := steps([3]string{"cart", "pay", "paid"}, [3]string{"paid", "ship", "shipped"})
@@ -19,9 +20,14 @@ func TestAnExportHasWhatInstancesDid(t *testing.T) {
 	if _, err := m.Transition(ctx, "o1", "pay", "paid"); err == nil {
 		t.Fatal("the second payment is not rejected")
 	}
-	paths := must(client.ExportModels(ctx, m, t.TempDir()))(t)
-	const want = "\n\nnil --[__initialisation__]-> cart\ncart --[pay]-> paid\npaid --[pay]-> paid\n"
-	if got := string(must(os.ReadFile(paths[0]))(t)); !strings.HasSuffix(got, want) {
-		t.Errorf("the file has:\n%s", got)
+	dir := t.TempDir()
+	must(client.ExportModels(ctx, m, dir))(t)
+	for name, want := range map[string]string{
+		"order.spex":      "paid --[ship]-> shipped\n", // an import of it must change nothing
+		".order.happened": "paid --[pay]-> paid\n",
+	} {
+		if got := string(must(os.ReadFile(filepath.Join(dir, name)))(t)); !strings.HasSuffix(got, "\n\nnil --[__initialisation__]-> cart\ncart --[pay]-> paid\n"+want) {
+			t.Errorf("%s has:\n%s", name, got)
+		}
 	}
 }

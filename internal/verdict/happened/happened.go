@@ -1,5 +1,5 @@
-// Package happened finds what instances did under a specification with `model: specification`, for an export. Such a model begins with
-// all transitions of its specification and never takes a forbidden step, so to compare it with the specification would check nothing.
+// Package happened keeps what instances did in a file beside an exported model. With `model: specification`, the model begins with all
+// transitions of its specification and never takes a forbidden step, so to compare it with the specification would check nothing.
 package happened
 
 import (
@@ -13,7 +13,7 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Source is the part of a client.Manager that Read needs.
+// Source is the part of a client.Manager that Write needs.
 type Source interface {
 	GetSpecification(ctx context.Context, name string, version uint64) (*typesv1.Specification, uint64, error)
 	ReadModel(ctx context.Context, req *spexv1.GetModelRequest) (*spexv1.GetModelResponse, error)
@@ -23,11 +23,11 @@ type Source interface {
 // maxDeviations is the most that a server lists at once.
 const maxDeviations = 10_000
 
-var errIncomplete = errors.New("not all shards could say which steps have happened: see 'spex cluster status', and try again")
+var errIncomplete = errors.New("not all shards could say which steps have happened: see 'spex cluster status'")
 
-// Read returns the transitions that happened under a version of a specification, forbidden ones too, and those that somebody has added to
-// its model, sorted. If the model is learned, it has only these anyway: Read then returns nothing, and ok is false.
-func Read(ctx context.Context, from Source, name string, version uint64) (list []model.Transition, ok bool, err error) {
+// ask returns the transitions that happened under a version of a specification, forbidden ones too, sorted.
+// If the model is learned, it has only these anyway: ask then returns nothing, and ok is false.
+func ask(ctx context.Context, from Source, name string, version uint64) (list []model.Transition, ok bool, err error) {
 	s, version, err := from.GetSpecification(ctx, name, version)
 	if err != nil || !lookup.Judges(s) {
 		return nil, false, err
@@ -45,12 +45,8 @@ func Read(ctx context.Context, from Source, name string, version uint64) (list [
 	case deviations.GetTruncated() && !deviations.GetOnlyOverflow():
 		return nil, false, fmt.Errorf("there are more than %d kinds of deviations: see 'spex deviations'", maxDeviations)
 	}
-	own := map[model.Transition]bool{model.Init(s.GetInitialState()): true}
-	for _, t := range s.GetTransitions() {
-		own[transition(t)] = true
-	}
 	for i, t := range m.GetTransitions() {
-		if m.GetActivity()[i].GetCount() > 0 || !own[transition(t)] {
+		if m.GetActivity()[i].GetCount() > 0 {
 			list = append(list, transition(t))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/verdict/happened"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/model/picture"
 )
@@ -45,7 +46,8 @@ EXTRA_BEHAVIOUR (the model does something forbidden), COVERAGE_GAP (the model do
 forbidden, but lacks parts of the specification) and BRANCHING_MISMATCH (choices are made
 at different points).
 
-With 'model: specification', states are also compared by name. The command does not check
+With 'model: specification', the command checks what instances did, which an export writes
+to .NAME.happened beside the model, and also compares states by name. It does not check
 rules and timeouts: 'spex deviations' does.
 
 The command warns about models that are still learning and about specifications without
@@ -111,26 +113,26 @@ func drawPictures(ctx context.Context, dir string, specs map[string]loadedSpec, 
 		if dir == "" || m.Error != "" {
 			continue
 		}
-		f, err := decodeFile(m.File)
-		if err != nil {
-			return err
-		}
 		s, ok := specs[m.Spec]
 		if !ok {
 			s = specs[strings.TrimPrefix(m.Spec, elixirPrefix)]
 		}
-		if _, err := picture.WriteFile(ctx, dir, s.spec, f.Transitions); err != nil {
+		if _, err := picture.WriteFile(ctx, dir, s.spec, m.compared); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// warnAboutModels warns about learning models and about specifications without a model.
+// warnAboutModels warns about learning models, models that tell nothing, and specifications without a model.
 func warnAboutModels(a *cli.App, out checkJSON) {
 	for _, m := range out.Models {
 		if m.Learning {
 			a.Warnf("%s is in learning mode: in production it would accept every step; set 'Learning mode: false'", m.File)
+		}
+		if m.onlySpec {
+			a.Warnf("%s is missing: if %s is an export, it only repeats its specification, and nothing was checked; export again, and keep both files",
+				happened.Path(m.File), m.File)
 		}
 	}
 	for _, name := range out.SpecsWithoutModel {

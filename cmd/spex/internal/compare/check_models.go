@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/internal/verdict/happened"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/specfile"
 	"github.com/spexio/spex/lts"
@@ -150,7 +151,11 @@ func checkModel(path string, specs map[string]loadedSpec, name string, modelOf m
 		return out
 	}
 	modelOf[loaded.spec.Name] = path
-	if err := compareModel(&out, loaded.spec, f.Transitions); err != nil {
+	if out.compared, out.onlySpec, err = happened.Read(path, loaded.spec.Proto(), f.Transitions); err == nil {
+		out.Transitions = len(out.compared)
+		err = compareModel(&out, loaded.spec, out.compared)
+	}
+	if err != nil {
 		out.Error = err.Error()
 	}
 	return out

@@ -6,6 +6,7 @@ import (
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
 	"github.com/spexio/spex/lts/hml"
+	"github.com/spexio/spex/model"
 )
 
 // reportJSON is how two systems compare.
@@ -133,4 +134,8 @@ type checkedModelJSON struct {
 	Transitions int         `json:"transitions"` // the number of transitions
 	Error       string      `json:"error"`       // why it could not be checked, or empty
 	Report      *reportJSON `json:"report"`      // specification (left) against model; null after an error, or unless it has one initialisation
+
+	// compared and onlySpec are what happened.Read has returned.
+	compared []model.Transition
+	onlySpec bool
 }

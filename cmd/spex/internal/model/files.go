@@ -46,8 +46,9 @@ created if it does not exist.
 A model that is still learning is written as closed, so that the file can go into
 production unchanged; --keep-learning writes its real mode.
 
-With 'model: specification', the file has the transitions that instances of the newest
-version took, also forbidden ones, and those that were accepted.
+With 'model: specification', a second file, DIR/.NAME.happened, has the transitions that
+instances of the newest version took, also forbidden ones. 'spex check' reads it: keep
+both files together.
 
 A model that cannot be written, for example because a state's name contains " --[",
 is an error; the command still writes the others.`,
@@ -119,13 +120,6 @@ func exportModel(ctx context.Context, a *cli.App, c *client.Client, dir, name st
 			return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
 		}),
 	}
-	seen, checked, err := happened.Read(ctx, c, name, info.GetSpecVersion())
-	if err != nil {
-		return modelExportJSON{}, err
-	}
-	if checked {
-		file.Transitions = seen
-	}
 	if learning && !keepLearning {
 		bad, err := firstForbidden(ctx, c, info, file.Transitions)
 		if err != nil {
@@ -139,13 +133,16 @@ func exportModel(ctx context.Context, a *cli.App, c *client.Client, dir, name st
 	if err := atomicfile.Write(path, 0o644, func(w io.Writer) error { return model.Encode(w, &file) }); err != nil {
 		return modelExportJSON{}, err
 	}
+	if err := happened.Write(ctx, c, path, info); err != nil {
+		return modelExportJSON{}, err
+	}
 	if learning && !file.Learning {
 		a.Warnf("the model of %s is still learning in the cluster; its file is written as closed (see --keep-learning)", name)
 	}
 	return modelExportJSON{
 		Spec:        name,
 		File:        path,
-		Transitions: len(file.Transitions),
+		Transitions: len(transitions),
 		Learning:    file.Learning,
 		Mode:        view.ModeName(info.GetMode()),
 	}, nil
