@@ -334,6 +334,9 @@ var events = map[string]func(d *depot){
 		d.apply(parcelSpec + "description: the second version\n")
 		inproc.Eventually(d.t, "the version to be retired", func() bool { return d.sh.run(d.t, "spec", "get", "parcel", "--spec-version", "1") != cli.ExitOK })
 		begin(d.t, d.cl, "-3")
+		inproc.Eventually(d.t, "the shards to drop the version", func() bool {
+			return strings.Contains(rowsOf(d.t, d.cl)[triage.Step].GetExplanation(), "retired")
+		})
 	},
 	"erasure": func(d *depot) {
 		d.spex("instance", "erase", "--where", `id.endsWith("-1")`, "--yes")

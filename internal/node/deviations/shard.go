@@ -88,6 +88,9 @@ func (r reader) part(e *ledger.Entry) *spexv1.DeviationInfo {
 	}
 	if d.Kind == triage.Step && len(d.Occurrences) > 0 {
 		o := d.Occurrences[0]
+		if o.Explanation == "" && e.Recent[0].GetRunViolation() == nil { // only its version could have put it into words
+			o.Explanation = fmt.Sprintf("%s deviated from a version of the specification that is retired.", e.Transition)
+		}
 		d.Conformance, d.LastInstance, d.LastEventTime, d.Explanation = e.Conformance, o.Instance, o.EventTime, o.Explanation
 		if proof := e.Recent[0].GetRunViolation(); proof != nil {
 			d.RunViolation = r.shard.RunViolation(fsm.SpecKeyOf(e.Recent[0].GetSpec()), proof)
