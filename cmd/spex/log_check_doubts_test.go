@@ -33,7 +33,9 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 	}{
 		{"a harmless repeat", "case,status,time,fee|a,draft,@1,|a,review,@2,1|a,review,@3,", "-o json", 0, []string{`"repeated_states": 1`, `"events": 2`, `"ok": 2`, `"pending": 0`, "!no step"}},
 		{"a repeat with data", "case,status,time,fee|a,review,@2,1|a,review,@3,20", "", 0, []string{"repeated state", `line 3, where no rule sees its value for "fee"`, "--activity"}},
-		{"a repeat that is a transition", "case,old_status,new_status,time|a,funded,funded,@1|a,funded,funded,@2|b,draft,review,@1", "--until 2015-03-01T03:00Z", 0, []string{`2 rows, first in line 2, where a transition leads from "funded" to itself`}},
+		{"a repeat that is a transition", "case,old_status,new_status,time|a,funded,funded,@1|a,funded,funded,@2", "", 1, []string{"nothing was checked", `2 rows, first in line 2, where a transition leads from "funded" to itself`}},
+		{"only an adoption", "case,status,time|a,funded,@1", "--states-only --adopt", 1, []string{"nothing was checked"}},
+		{"only a beginning", "case,status,time|a,draft,@1|a,draft,@2", "--states-only", 0, nil},
 		{"the end with --where", waits + "|c,submit,soon,1|c,submit,9999-12-31,1", "--where case=a", 1, []string{"until 2015-03-02 06:00"}},
 		{"the end with the day first", "case,activity,time,fee|a,submit,13/01/2015 10:00,1|b,submit,02/03/2015 10:00,1", "--where case=a", 1, []string{"until 2015-03-02 10:00"}},
 		{"the end in a row without a case", "case,activity,time,fee|a,submit,@1,1|-,ping,@30,", "", 1, []string{"until 2015-03-02 06:00"}},

@@ -68,6 +68,8 @@ type Result struct {
 	Findings []Finding
 	// Early is set if the first event is forbidden, although the specification has it elsewhere.
 	Early bool
+	// bare is that of its Plan.
+	bare bool
 }
 
 // Judge checks cases, one at a time, in a shard of its own. It is not safe for concurrent use.
@@ -106,7 +108,7 @@ func (j *Judge) Check(c eventlog.Case, end time.Time) Result {
 
 func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
 	p := j.reading.Plan(c)
-	res := Result{Adopted: p.Start.Adopted}
+	res := Result{Adopted: p.Start.Adopted, bare: p.Bare()}
 	stored, refusal := j.judge(trial, &p, end, func(s *fsm.Checked) { res.add(&p, s) })
 	reached := 0
 	if stored > 0 {

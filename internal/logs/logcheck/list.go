@@ -43,6 +43,11 @@ func (s *Summary) List() *spexv1.ListDeviationsResponse {
 		Specs:   map[string]triage.Spec{def.GetName(): {Versions: []*triage.Version{{Number: 1, Definition: def}}}},
 		Checked: []*spexv1.Checked{{Spec: def.GetName(), Steps: uint64(e.OK + e.New + e.Unclear + e.Forbidden), Instances: uint64(s.Cases), LastStepTime: timestamppb.New(now)}},
 	}
+	if s.bare == s.Cases { // an adoption is no step
+		f.Checked[0].Steps = 0
+	} else {
+		f.Checked[0].Steps = max(f.Checked[0].Steps, 1) // a beginning is one, also without an event
+	}
 	taken, left := map[string]uint64{}, map[Kind]int64{Forbidden: s.Findings[Forbidden], Timeout: s.Findings[Timeout]}
 	for t, n := range s.traffic {
 		taken[t.Action] += n

@@ -38,6 +38,9 @@ type Step struct {
 	Event int
 }
 
+// Bare reports whether the case is only adopted, so that none of its steps is checked.
+func (p *Plan) Bare() bool { return p.Start.Adopted && p.After == 1 && len(p.Steps) == 0 }
+
 // Seq returns the sequence number of the i-th step.
 func (p *Plan) Seq(i int) uint64 { return p.After + uint64(i) + 1 }
 

@@ -200,7 +200,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "event"))
 	case f.gates.Any() && out.Conformance.Pending > 0:
 		return cli.AnswerNo("%s without a verdict: run the command again, or with another --prefix if the verdicts are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
-	case f.gates.Any() && out.Cases == 0:
+	case f.gates.Any() && out.Cases == r.bare.Load() && out.Timeouts == 0:
 		return cli.AnswerNo("nothing was checked: no event became a step")
 	}
 	own := func(d *spexv1.DeviationInfo) bool {

@@ -111,6 +111,9 @@ func (r *replayer) examine(ctx context.Context, c *caseRun) error {
 	if c.Start.Adopted && c.After == 1 {
 		r.adopted.Add(1)
 	}
+	if c.Bare() {
+		r.bare.Add(1)
+	}
 	if c.later {
 		r.shifted.Add(1)
 	}

@@ -52,8 +52,10 @@ type replayer struct {
 	// adopted counts the cases that began before the log. repeated counts the events that --continue found stored, and shifted
 	// the cases that count as stored although all their times are later.
 	adopted, repeated, shifted atomic.Int64
-	ties                       tieCount
-	repeats                    repeatCount
+	// bare counts the adopted cases without a step.
+	bare    atomic.Int64
+	ties    tieCount
+	repeats repeatCount
 	// While run is under way, only feed may use values and played, which has the cases of a log that continues others.
 	values seenValues
 	played map[string]bool
