@@ -98,7 +98,8 @@ func (s *Server) models() []fsm.ModelStatus {
 	return slices.DeleteFunc(n.Models(), func(m fsm.ModelStatus) bool { return m.Key.Name == protocol.DrillSpec || n.SpecDeleted(m.Key) })
 }
 
-// lists reads the replicas that are nearest, and waits only a moment: a shard that does not respond is a blind spot in its list.
+// lists asks the leaders, since a replica that is cut off would hide deviations. It waits only a moment:
+// a shard that does not respond is a blind spot in its list.
 func (s *Server) lists() map[string]*spexv1.ListDeviationsResponse {
 	const patience = 3 * time.Second
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
@@ -109,7 +110,7 @@ func (s *Server) lists() map[string]*spexv1.ListDeviationsResponse {
 	for _, namespace := range n.Decisions().Catalog.Namespaces() {
 		reading.Go(func() {
 			resp, _ := n.ListDeviations(ctx, &spexv1.ListDeviationsRequest{
-				Namespace: namespace, OnlyList: true, Limit: api.MaxDeviations, Consistency: spexv1.Consistency_CONSISTENCY_STALE,
+				Namespace: namespace, OnlyList: true, Limit: api.MaxDeviations, Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE,
 			}) // only a node without a catalog fails, and that does not lead it
 			mu.Lock()
 			defer mu.Unlock()

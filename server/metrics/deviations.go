@@ -3,6 +3,7 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/protocol"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -30,6 +31,9 @@ func lists(all map[string]*spexv1.ListDeviationsResponse, gauge func(*prometheus
 		}
 		for _, b := range resp.GetBlindSpots() {
 			counts[series{desc: blindSpots, spec: b.GetSpec(), kind: b.GetKind()}]++
+		}
+		if resp.GetListTruncated() { // the counts lack what had no room
+			counts[series{desc: blindSpots, kind: triage.Truncated}] = 1
 		}
 		for s, n := range counts {
 			labels := []string{namespace, s.spec}
