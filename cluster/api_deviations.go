@@ -13,21 +13,21 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// decisionPatience is how long a list of deviations waits for the newest decisions. A list with older ones is better than none.
+// decisionPatience is how long a list of deviations waits for the newest decisions. After that it has older ones, and says so.
 const decisionPatience = 2 * time.Second
 
 // deviationService describes this node to the code that makes the list of deviations.
 func (n *Node) deviationService() deviations.Service {
-	ask := func(ctx context.Context, req *spexv1.ListDeviationsRequest) (answers []*spexv1.ListDeviationsResponse, failures []*spexv1.ShardFailure) {
+	ask := func(ctx context.Context, req *spexv1.ListDeviationsRequest) (got deviations.Answers) {
 		ctx, cancel := answerContext(ctx)
 		defer cancel()
+		var refreshing sync.WaitGroup
 		if !stale(req.GetConsistency()) {
-			var refreshing sync.WaitGroup
-			defer refreshing.Wait()
 			refreshing.Go(func() {
 				short, cancel := context.WithTimeout(ctx, decisionPatience)
 				defer cancel()
-				if err := n.catalog.refresh(short); err != nil && !errors.Is(err, context.Canceled) {
+				err := n.catalog.refresh(short)
+				if got.OldCatalog = err != nil; got.OldCatalog && !errors.Is(err, context.Canceled) {
 					n.log.Info("could not read the newest decisions about deviations: the list has those that this node knows", "error", err)
 				}
 			})
@@ -36,12 +36,13 @@ func (n *Node) deviationService() deviations.Service {
 			return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Deviations{Deviations: req}}
 		}) {
 			if a.Err != nil {
-				failures = append(failures, &spexv1.ShardFailure{Shard: a.Shard, Error: api.ErrorDetail(a.Err)})
+				got.Failures = append(got.Failures, &spexv1.ShardFailure{Shard: a.Shard, Error: api.ErrorDetail(a.Err)})
 			} else {
-				answers = append(answers, a.Resp.GetDeviations())
+				got.Shards = append(got.Shards, a.Resp.GetDeviations())
 			}
 		}
-		return answers, failures
+		refreshing.Wait()
+		return got
 	}
 	return deviations.Service{Catalog: n.catalog.machine, Now: n.cfg.Now, Ask: ask, Propose: n.catalog.propose}
 }

@@ -106,8 +106,8 @@ func (e *engine) equivalent(ctx context.Context, v fsm.SpecView) *bool {
 func (e *engine) deviations() deviations.Service {
 	return deviations.Service{
 		Catalog: e.catalog, Now: e.opts.Now,
-		Ask: func(_ context.Context, req *spexv1.ListDeviationsRequest) ([]*spexv1.ListDeviationsResponse, []*spexv1.ShardFailure) {
-			return []*spexv1.ListDeviationsResponse{deviations.OfShard(e.shard, e.catalog, req, e.opts.Now())}, nil
+		Ask: func(_ context.Context, req *spexv1.ListDeviationsRequest) deviations.Answers {
+			return deviations.Answers{Shards: []*spexv1.ListDeviationsResponse{deviations.OfShard(e.shard, e.catalog, req, e.opts.Now())}}
 		},
 		Propose: func(ctx context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
 			results := make(chan *fsm.CatalogResult, 1) // the loop may go on after ctx has ended

@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/fsm"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
@@ -87,6 +88,55 @@ func TestTheStatusOfANodeWithAnOldCatalogSaysSo(t *testing.T) {
 		defer time.AfterFunc(300*time.Millisecond, open).Stop()
 		if got := alarms(); len(got) != 0 {
 			t.Errorf("a catalog that catches up in a moment raises %q", got)
+		}
+	})
+}
+
+// A node whose catalog is behind takes a deviation for known that is open again.
+func TestAListWithAnOldCatalogPassesNoGate(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var gates [3]gate
+		c := Start(t, Options{Shards: 1, Configure: gateCatalogs(&gates)})
+		behind := 0
+		for c.Leader(0, 0) == behind || c.Leader(0, 1) == behind {
+			behind++
+		}
+		ahead, slow := c.Client(c.Leader(0, 0)), c.Client(behind)
+		sealedPingPong(t, ahead, "walk")
+		mustInit(t, ahead, "walk", "a")
+		step(t, ahead, "a", "hop", "right")
+		list := func() *spexv1.ListDeviationsResponse {
+			resp, err := slow.FindDeviations(testContext(t), &spexv1.ListDeviationsRequest{OnlyList: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return resp
+		}
+		Eventually(t, "the deviation", func() bool { return len(list().GetList()) == 1 })
+		known := &spexv1.MarkDeviationsRequest{Namespace: "default", Ids: []string{list().GetList()[0].GetId()}, State: "known", Owner: "o", Note: "n"}
+		if _, err := slow.MarkDeviations(testContext(t), known); err != nil {
+			t.Fatal(err)
+		}
+		if resp := list(); resp.GetSummary().GetGate() != "" || len(resp.GetBlindSpots()) > 0 {
+			t.Fatalf("while it is known: %v", resp)
+		}
+
+		open := gates[behind].close()
+		defer open()
+		if _, err := ahead.MarkDeviations(testContext(t), &spexv1.MarkDeviationsRequest{Ids: known.Ids, State: "open"}); err != nil {
+			t.Fatal(err)
+		}
+		resp := list()
+		if s, spots := resp.GetSummary(), resp.GetBlindSpots(); s.GetKnown() != 1 || len(spots) != 1 || spots[0].GetKind() != "catalog" ||
+			!strings.HasPrefix(s.GetGate(), "the list is not complete") || !strings.Contains(s.GetUncheckedGate(), "out of date") {
+			t.Errorf("with an old catalog: %v", resp)
+		}
+		if resp, err := c.Server(behind).Node().MarkDeviations(testContext(t), known); err == nil || !strings.Contains(err.Error(), "nothing is marked") {
+			t.Errorf("a mark that only seems to be set: %v, %v", resp, err)
+		}
+		open()
+		if resp := list(); resp.GetSummary().GetFailing() != 1 || len(resp.GetBlindSpots()) > 0 {
+			t.Errorf("after it has caught up: %v", resp)
 		}
 	})
 }

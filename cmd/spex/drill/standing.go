@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -54,6 +55,8 @@ func (s *standing) read(ctx context.Context, c *client.Client, n *spexv1.Namespa
 		resp, err := c.FindDeviations(ctx, &spexv1.ListDeviationsRequest{Spec: name, OnlyList: true, Limit: 10_000})
 		if err == nil && len(resp.GetFailures()) > 0 {
 			err = &client.PartialError{Failures: resp.GetFailures()}
+		} else if b := triage.Incomplete(resp); b.GetKind() == triage.OldCatalog { // old states might excuse a deviation
+			err = errors.New(b.GetText())
 		}
 		if err != nil {
 			return fmt.Errorf("read the deviations of %s: %w", name, err)

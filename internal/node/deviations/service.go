@@ -25,10 +25,19 @@ import (
 type Service struct {
 	Catalog *fsm.Catalog
 	Now     func() time.Time
-	// Ask returns what OfShard says on each shard that responds. Afterwards Catalog is as new as the request wants it, if it can be.
-	Ask func(context.Context, *spexv1.ListDeviationsRequest) ([]*spexv1.ListDeviationsResponse, []*spexv1.ShardFailure)
+	// Ask asks all shards, and makes Catalog as new as the request wants it.
+	Ask func(context.Context, *spexv1.ListDeviationsRequest) Answers
 	// Propose has the catalog apply a command, and returns once Catalog shows the effect.
 	Propose func(context.Context, *statev1.Command) (*fsm.CatalogResult, error)
+}
+
+// Answers is what Service.Ask has got.
+type Answers struct {
+	// Shards has what OfShard says on each shard that responds, and Failures the others.
+	Shards   []*spexv1.ListDeviationsResponse
+	Failures []*spexv1.ShardFailure
+	// OldCatalog is set if the catalog may be older than the request wants it.
+	OldCatalog bool
 }
 
 // List returns the deviations that a request asks for, and what was not checked.
@@ -36,10 +45,10 @@ func (s Service) List(ctx context.Context, req *spexv1.ListDeviationsRequest) *s
 	now, namespace := s.Now(), req.GetNamespace()
 	req = proto.CloneOf(req)
 	req.Periods = triage.Periods(req, now)
-	answers, failures := s.Ask(ctx, req)
-	resp, limits := &spexv1.ListDeviationsResponse{Failures: failures}, callctx.LimitsFrom(ctx)
+	got := s.Ask(ctx, req)
+	answers, resp, limits := got.Shards, &spexv1.ListDeviationsResponse{Failures: got.Failures}, callctx.LimitsFrom(ctx)
 
-	var f triage.Findings
+	f := triage.Findings{OldCatalog: got.OldCatalog}
 	for _, a := range answers {
 		if a.GetSummary() == nil {
 			f.TakeEarlier(a.GetRules())
@@ -123,6 +132,9 @@ func (s Service) Mark(ctx context.Context, req *spexv1.MarkDeviationsRequest) (*
 	before := s.List(ctx, ask)
 	if n := len(before.GetFailures()); n > 0 { // what they have would seem to have come back
 		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "%s did not respond, so nothing is marked: see 'spex cluster status', and try again", wording.Count(n, "shard"))
+	}
+	if slices.ContainsFunc(before.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.OldCatalog }) { // a mark might seem to be set already
+		return nil, fsm.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the newest states of deviations could not be read, so nothing is marked: see 'spex cluster status', and try again")
 	}
 	for _, id := range req.GetIds() {
 		if !slices.ContainsFunc(before.GetList(), func(d *spexv1.DeviationInfo) bool { return d.GetId() == id }) {

@@ -28,8 +28,19 @@ const (
 	Held          = "held"
 	ShardSilent   = "shard"
 	Truncated     = "truncated"
+	OldCatalog    = "catalog"
 	Upgrade       = "upgrade"
 )
+
+// Incomplete returns the first blind spot for which a list may lack deviations or have them in a wrong state, or nil.
+func Incomplete(resp *spexv1.ListDeviationsResponse) *spexv1.BlindSpot {
+	for _, b := range resp.GetBlindSpots() {
+		if kind := b.GetKind(); kind == ShardSilent || kind == Truncated || kind == OldCatalog {
+			return b
+		}
+	}
+	return nil
+}
 
 // quiet is how long a specification may be without steps, if a request has no time of its own.
 const quiet = 24 * time.Hour
@@ -75,6 +86,9 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 	}
 	if slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Truncated }) {
 		add(Truncated, "", 0, "There are too many distinct deviations for one response: ask for one specification at a time.")
+	}
+	if f.OldCatalog {
+		add(OldCatalog, "", 0, "The newest specifications and states of deviations could not be read: see 'spex cluster status'.")
 	}
 	if f.Uncounted || slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Upgrade }) {
 		add(Upgrade, "", 0, "Timeouts and lost steps may be missing until all servers are upgraded: see 'spex cluster upgrade'.")

@@ -60,6 +60,8 @@ type Findings struct {
 	Others []string
 	// Uncounted is set if a shard has not told how many steps it has checked.
 	Uncounted bool
+	// OldCatalog is set if Specs may lack the newest versions and decisions.
+	OldCatalog bool
 }
 
 // List adds the list, and what stands beside it, to a response that has its failures. The request is valid.

@@ -25,9 +25,9 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 			overdue += n
 		}
 	}
-	incomplete := slices.IndexFunc(resp.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == ShardSilent || b.Kind == Truncated })
+	incomplete := Incomplete(resp)
 	why := f.whyNothing(req, steps)
-	s.NothingChecked = why != "" && len(list) == 0 && incomplete < 0
+	s.NothingChecked = why != "" && len(list) == 0 && incomplete == nil
 
 	line := found(s)
 	if len(req.GetKinds())+len(req.GetIds()) > 0 || req.GetRule() != "" || req.GetTransition() != nil {
@@ -41,7 +41,7 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 	case steps > 0:
 		line += fmt.Sprintf(" in the %s of this time", wording.Count(steps, "step"))
 	}
-	if incomplete >= 0 {
+	if incomplete != nil {
 		line = "The list is not complete: " + strings.ToLower(line[:1]) + line[1:]
 	}
 	clauses := append([]string{line}, unseen(resp.BlindSpots, s.NothingChecked)...)
@@ -53,8 +53,8 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 	switch {
 	case s.Failing > 0:
 		s.Gate = wording.Count(s.Failing, "deviation") + " open or back"
-	case incomplete >= 0:
-		s.Gate = "the list is not complete. " + resp.BlindSpots[incomplete].Text
+	case incomplete != nil:
+		s.Gate = "the list is not complete. " + incomplete.Text
 	case s.NothingChecked:
 		s.Gate = "nothing was checked: " + why
 	}
@@ -146,6 +146,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "step") + " held"
 		case ShardSilent:
 			clause = wording.Count(count, "shard") + " did not respond"
+		case OldCatalog:
+			clause = "specifications and states may be out of date"
 		case Upgrade:
 			clause = "timeouts and lost steps may be missing until the upgrade is finished"
 		}

@@ -6114,7 +6114,7 @@ func (x *Checked) GetExisting() uint64 {
 type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "older_version", "no_steps", "learning", "pending",
-	// "held", "shard", "truncated" or "upgrade". There may be more.
+	// "held", "shard", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`

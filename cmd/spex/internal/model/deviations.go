@@ -122,7 +122,10 @@ func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client,
 	if err != nil {
 		return err
 	}
-	one := len(req.GetIds()) > 0
+	one, incomplete := len(req.GetIds()) > 0, triage.Incomplete(resp)
+	if incomplete != nil && len(resp.GetFailures()) == 0 && (one || a.Options.Output == cli.OutputJSON) { // else the list or the error says it
+		a.Warnf("the list is not complete. %s", incomplete.GetText())
+	}
 	if one && len(resp.GetList())+len(resp.GetFailures()) == 0 {
 		return cli.AnswerNo("the namespace %q has no deviation %s that these options select: 'spex deviations' lists the ids", a.Namespace(), req.GetIds()[0])
 	}

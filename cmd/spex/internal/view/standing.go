@@ -142,7 +142,7 @@ func (s Standing) Check(g Gates, own func(*spexv1.DeviationInfo) bool) error {
 	checked := false
 	for i, resp := range s.lists {
 		gates := g
-		if resp.GetSummary().GetFailing() > 0 && len(resp.GetFailures()) == 0 && !resp.GetListTruncated() && !resp.GetTruncated() {
+		if resp.GetSummary().GetFailing() > 0 && triage.Incomplete(resp) == nil && !resp.GetListTruncated() && !resp.GetTruncated() {
 			gates.Deviation = g.Deviation && slices.ContainsFunc(resp.GetList(), func(d *spexv1.DeviationInfo) bool { return d.GetFails() && own(d) })
 		}
 		err := gates.Check(resp.GetSummary())

@@ -180,7 +180,7 @@ groups:
         annotations:
           summary: "Spex: a deviation of {{ $labels.specification }} has happened again after it was fixed"
       - alert: SpexListIncomplete
-        expr: max by (cluster, job, namespace, exported_namespace) (spex_blind_spots{kind=~"shard|truncated"}) > 0
+        expr: max by (cluster, job, namespace, exported_namespace) (spex_blind_spots{kind=~"shard|truncated|catalog"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
