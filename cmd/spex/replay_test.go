@@ -233,3 +233,25 @@ func TestReplayPendingVerdicts(t *testing.T) {
 		t.Errorf("summary %+v", r)
 	}
 }
+
+func TestReplayAndIngestWarnIfTheyCannotReadTheDeviations(t *testing.T) {
+	log, yaml := writeLog(t, 1, 1)
+	mapping := filepath.Join(t.TempDir(), "mapping.yaml")
+	text := "name: m\nsource: {jsonl: {file: \"-\"}}\nsteps:\n  - {spec: p, id: e.id, state: '\"start\"', begins: \"true\"}\n"
+	if err := os.WriteFile(mapping, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	sh := newShell(withFault(t, startServer(t), func(req any, serve func() (any, error)) (any, error) {
+		if _, ok := req.(*spexv1.ListDeviationsRequest); ok {
+			return nil, status.Error(codes.PermissionDenied, "not for you")
+		}
+		return serve()
+	}))
+	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
+	for _, args := range [][]string{replayArgs(log), replayArgs(log, "-o", "table"), {"ingest", mapping, "-o", "json"}, {"ingest", mapping}} {
+		sh.stdin = `{"id": "ingested"}`
+		if sh.mustRun(t, cli.ExitOK, args...); strings.Count(sh.stderr.String(), "could not read the deviations of p") != 1 {
+			t.Errorf("%v says on stderr: %s", args, sh.stderr.String())
+		}
+	}
+}

@@ -134,10 +134,12 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		}
 		summary, standing := ingestToJSON(m.Name, counts), view.ReadStanding(ctx, a, c, m.Specs()...)
 		summary.Specs = standing.JSON()
-		if err := errors.Join(err, a.Emit(summary, func(w io.Writer, p cli.Painter) {
+		err = errors.Join(err, a.Emit(summary, func(w io.Writer, p cli.Painter) {
 			summary.draw(w, p)
 			standing.Draw(w, p)
-		})); err != nil {
+		}))
+		standing.Warn(a)
+		if err != nil {
 			return err
 		}
 		if summary.Effects["already_read"] > 0 { // an earlier run has stored a part of this input, so a retry must not pass

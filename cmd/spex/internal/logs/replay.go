@@ -183,6 +183,7 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	}); err != nil {
 		return err
 	}
+	standing.Warn(a)
 	if timed {
 		r.findings.noteTimeouts(a)
 	}

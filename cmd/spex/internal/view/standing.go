@@ -118,8 +118,12 @@ func (s Standing) Draw(w io.Writer, p cli.Painter) {
 			cli.Printf(w, "'spex deviations --spec %s' lists all.\n", ShellWord(s.specs[i]))
 		}
 	}
+}
+
+// Warn says on stderr why Draw and JSON lack a list, if they do.
+func (s Standing) Warn(a *cli.App) {
 	if s.err != nil {
-		cli.Printf(w, "\n%s\n", p.Paint(cli.Warn, s.err.Error()))
+		a.Warnf("%v", s.err)
 	}
 }
 
