@@ -232,6 +232,14 @@ func TestReplayPendingVerdicts(t *testing.T) {
 	if r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log, "--fail-on-deviation")...)); r.Events != 6 {
 		t.Errorf("summary %+v", r)
 	}
+	// Each case begins with the second action, which is forbidden. The gate waits for these verdicts.
+	if err := os.WriteFile(log, []byte("case;activity;at\nw0;a1;2026-01-01T00:00:00Z\nw1;a1;2026-01-01T00:00:00Z\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r = parseReplay(t, sh.mustRun(t, cli.ExitNo, replayArgs(log, "--fail-on-deviation")...))
+	if r.Pending != 0 || r.Conformance.Forbidden != 2 || !strings.Contains(sh.stderr.String(), "1 deviation open or back") {
+		t.Errorf("summary %+v\n%s", r, sh.stderr.String())
+	}
 }
 
 func TestReplayAndIngestWarnIfTheyCannotReadTheDeviations(t *testing.T) {

@@ -24,7 +24,8 @@ var update = flag.Bool("update", false, "rewrite the golden files")
 
 func TestMain(m *testing.M) {
 	long.DiskInMemory()
-	// memberlist does not wait for its last probe, which ends within a second.
+	// A probe of memberlist outlives Shutdown, which neither ends nor awaits it: it waits for a response until its interval is over.
+	// That is a second or more, and goleak waits for less. The goroutine that starts probes is still reported if it stays.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 

@@ -141,7 +141,7 @@ func upgradeFrom(t *testing.T, old string) {
 }
 
 // unanswered returns the errors of the writes in the history of a drill to which no shard has responded. A write that its shard
-// refuses has an unknown outcome too if a change of the leader cut off an earlier attempt. The drill then checks both possibilities.
+// refuses has an unknown outcome too if the restart cut off an earlier attempt. The drill then checks both possibilities.
 func unanswered(t *testing.T, file string) (errs []string) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -164,8 +164,10 @@ func unanswered(t *testing.T, file string) (errs []string) {
 // calls fails.
 func splitUnder(s *servers, old string, level uint32) {
 	t := s.t
-	history := filepath.Join(s.dir, "history-of-splits.json")
-	running := startCommand(t, old, os.Environ(), "drill", "--addr", strings.Join(s.addresses(), ","), "--history", history, "--namespace", "earlier", "--duration", "5s", "--groups", "4", "--keep", "-o", "json")
+	// Otherwise the leaders are spread anew after a split, which may leave the outcome of a write unknown.
+	s.spex("cluster", "pause")
+	defer s.spex("cluster", "resume")
+	running := startCommand(t, old, os.Environ(), "drill", "--addr", strings.Join(s.addresses(), ","), "--namespace", "earlier", "--duration", "5s", "--groups", "4", "--keep", "-o", "json")
 	earlier, err := client.Dial(t.Context(), client.Options{Addresses: s.addresses(), Namespace: "earlier"})
 	if err != nil {
 		t.Fatal(err)
@@ -192,10 +194,7 @@ func splitUnder(s *servers, old string, level uint32) {
 			t.Fatalf("the released drill during splits has found a violation: %s", r.stdout)
 		}
 	}
-	if errs := unanswered(t, history); len(errs) > 0 {
-		t.Errorf("writes of the released drill got no response during splits: %q", errs)
-	}
-	if report.Counts.Acknowledged < 100 || shardsInUse() <= 4 {
+	if report.Counts.Acknowledged < 100 || report.Counts.Unknown > 0 || shardsInUse() <= 4 {
 		t.Errorf("the released drill during splits: %+v; the highest shard with its instances is %d", report, shardsInUse())
 	}
 }

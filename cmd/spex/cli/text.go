@@ -25,8 +25,8 @@ func Columns(text string) int {
 	return n
 }
 
-// narrow limits the first column to the width that the other columns leave, but never to less than a
-// third of the table.
+// narrow limits the first column to the width that the other columns leave. If they leave too little for
+// its header, the table cannot fit, and the limit is a third of it.
 func (t *Table) narrow(widths []int) {
 	if t.Fit <= 0 {
 		return
@@ -35,7 +35,10 @@ func (t *Table) narrow(widths []int) {
 	for _, w := range widths[1:] {
 		left -= w + 2
 	}
-	widths[0] = min(widths[0], max(left, t.Fit/3, Columns(t.header[0])))
+	if least := Columns(t.header[0]); left < least {
+		left = max(t.Fit/3, least)
+	}
+	widths[0] = min(widths[0], left)
 }
 
 // Section begins a part of the table with the next row. The table shows text above the part.

@@ -28,11 +28,11 @@ func TestDeviationsFitATerminal(t *testing.T) {
 	list[0].Explanation = `Action "支払う" from state "注文済み" to "支払い済み" is not allowed: in that state specification "order" allows only "refund" and "ship".`
 	list[3].LastEventTime = timestamppb.New(time.Date(2026, 1, 1, 20, 30, 0, 0, time.UTC))
 	var b strings.Builder
-	DrawDeviations(&b, cli.Painter{Width: 90}, &spexv1.ListDeviationsResponse{List: list}, true)
+	DrawDeviations(&b, cli.Painter{Width: 80}, &spexv1.ListDeviationsResponse{List: list}, true)
 	t.Log("\n" + b.String())
 	begins := -1
 	for i, line := range strings.Split(strings.TrimSpace(b.String()), "\n") {
-		if cli.Columns(line) > 90 && !strings.Contains(line, long) {
+		if cli.Columns(line) > 80 && !strings.HasPrefix(line, "forbidden: "+long) {
 			t.Errorf("line %d takes %d columns: %s", i+1, cli.Columns(line), line)
 		}
 		if place := strings.Index(line, "order  "); place >= 0 && !strings.Contains(line, "STATE") {
