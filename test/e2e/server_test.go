@@ -3,6 +3,9 @@
 package e2e
 
 import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/testkit/launch"
+	"github.com/spexio/spex/webhook/format"
 )
 
 func applyText(t *testing.T, s *servers, text string) {
@@ -174,4 +178,48 @@ func TestDemo(t *testing.T) {
 			t.Errorf("the first deviation is %q, want that of the second order", first)
 		}
 	}
+}
+
+// TestDemoNotifiesOfABugThatIsBack: the demo repeats its bugs, so one that is marked as fixed comes back.
+func TestDemoNotifiesOfABugThatIsBack(t *testing.T) {
+	back := make(chan string, 1)
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var event struct{ Data format.Message }
+		if err := json.NewDecoder(r.Body).Decode(&event); err == nil && event.Data.Back {
+			offer(back)(event.Data.Deviation + " " + event.Data.Title)
+		}
+	}))
+	defer receiver.Close()
+	addr, deviations := freePorts(t, 1)[0], make(chan string, 1)
+	cmd := exec.Command(binary, "dev", "--demo", "--demo-for", "2m", "--nodes", "1", "--listen", addr, "--http-listen", "", "--notify-url", receiver.URL)
+	dev := launch.StartFor(t, cmd, launch.Options{Line: func(line string) {
+		if strings.Contains(line, "  forbidden") {
+			offer(deviations)(line)
+		}
+	}})
+	await := func(what string, c <-chan string) (text string) {
+		select {
+		case text = <-c:
+		case <-dev.Done():
+			t.Fatalf("the demo ended with %v before %s", dev.State(), what)
+		}
+		return text
+	}
+	spex := func(args ...string) string {
+		r := startCommand(t, binary, os.Environ(), append(args, "--addr", addr)...).wait()
+		if r.code != 0 {
+			t.Fatalf("%v: exit status %d\n%s", args, r.code, r.stderr)
+		}
+		return r.stdout
+	}
+	await("its first deviation", deviations)
+	list := decode[[]struct{ ID string }](t, spex("deviations", "--kind", "step", "-o", "json"))
+	if len(list) == 0 {
+		t.Fatal("the deviation is not listed")
+	}
+	spex("deviations", "mark", "fixed", list[0].ID)
+	if got, want := await("a message that it is back", back), list[0].ID+" Back after it was fixed"; !strings.HasPrefix(got, want) {
+		t.Errorf("the message is %q, want %q", got, want)
+	}
+	stopWell(t, dev, syscall.SIGINT)
 }
