@@ -18,12 +18,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-const (
-	// periods is how many periods a course has.
-	periods = 24
-	// maxListBytes bounds the list in a response.
-	maxListBytes = 16 << 20
-)
+// periods is how many periods a course has.
+const periods = 24
 
 // Periods returns the periods that cover the time of a request, or else its last day.
 func Periods(req *spexv1.ListDeviationsRequest, now time.Time) *spexv1.Periods {
@@ -82,14 +78,9 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 		list, resp.ListTruncated = list[:limit], true
 	}
 	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int { return order(req.GetOrder(), a, b) })
-	room := maxListBytes
 	for _, d := range list {
 		describe(d)
 		d.Occurrences = d.Occurrences[:min(len(d.Occurrences), int(req.GetOccurrences()))]
-		if room -= proto.Size(d); room < 0 {
-			resp.ListTruncated = true
-			break
-		}
 		resp.List = append(resp.List, d)
 	}
 }
