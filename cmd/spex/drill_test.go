@@ -23,6 +23,7 @@ func TestDrillUsage(t *testing.T) {
 		"drill --dev=2":                    "use 3 to 9",
 		"drill --dev --faults isolate":     "--dev cannot isolate",
 		"drill --dev --fail-on-deviation":  "the cluster of --dev has none",
+		"drill --dev --fail-on-unchecked":  "the cluster of --dev has none",
 		"drill --dev --split-to 8":         "begins with 8 shards",
 		"drill --split-to 1025":            "use at most 1024",
 		"drill --groups 0":                 "--groups 0",

@@ -59,7 +59,7 @@ func ruleSession(s session) {
 	s.says("deviations --fail-on-deviation --since 1h", 1, `rule "covered" is broken`, "open 3 tab", "111 + 1", "1 deviation open or back", "!No deviations")
 	s.says("deviations -o json", 0, `"reason": "RULE_BROKEN"`, `"count": 3`, `"last_instance": "t"`, `"name": "covered"`)
 	s.says("watch --from oldest --kind rule_broken,rule_unchecked --limit 2", 0, "rule_unchecked tab u#2", "rule_broken tab t#3 covered at book", "amount=60")
-	s.says("watch --from oldest --kind rule_broken --limit 1 -o json", 0, `"data":{"amount":"60"}`, `"rule":"covered"`)
+	s.says("watch --from oldest --kind rule_broken --limit 1 -o json", 0, `"data":{"amount":"60"}`, `"rule":"covered"`, `"deviation_id":"7661f72f60"`)
 	s.says("deviations --fail-on-deviation --since 2026-02-04", 1, "no step came in this time", "!is broken")
 	s.says("deviations mark known 7661f72f60 --owner desk --note 'ticket 7' --until 2027-01-01", 0, "is known")
 	s.says("deviations --fail-on-deviation", 0, "known 3 tab", "for desk: ticket 7", "No open deviations (1 known)")

@@ -182,31 +182,46 @@ func (d *drillWatch) result(r *drill.Report) *drill.Deviations {
 	return out
 }
 
-// gate adds to the result what was checked. It returns the error of --fail-on-deviation, or nil.
-func (d *drillWatch) gate(ctx context.Context, found *drill.Deviations) error {
-	failing, idle := found.InFaults(), false
-	if d.before != nil {
-		after, err := readStanding(ctx, d.options)
-		if err != nil {
-			found.Missing = cmp.Or(found.Missing, err.Error())
-		} else if after != nil {
-			var steps uint64
-			found.Checked, steps = after.since(d.before)
-			failing, idle = d.failing(found, after), steps == 0
-		}
+// gates has the errors of --fail-on-deviation and --fail-on-unchecked. That of a gate that passes is nil.
+type gates struct{ deviation, unchecked error }
+
+// gates adds to the result what was checked, and decides both gates.
+func (d *drillWatch) gates(ctx context.Context, found *drill.Deviations) gates {
+	if d.before == nil {
+		return d.decide(found, nil)
+	}
+	after, err := readStanding(ctx, d.options)
+	if err != nil {
+		after, found.Missing = nil, cmp.Or(found.Missing, err.Error())
+	}
+	return d.decide(found, after)
+}
+
+// decide does the work of gates. after is nil if there are no lists to compare.
+func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) {
+	failing, idle, blind := found.InFaults(), false, "the server does not say what was not checked: it runs an older release"
+	if after != nil {
+		var steps uint64
+		found.Checked, steps = after.since(d.before)
+		failing, idle, blind = d.failing(found, after), steps == 0, after.unchecked()
 	}
 	if idle {
 		found.Checked = []string{"NOTHING WAS CHECKED: none of your instances took a step during the drill"}
 	}
 	switch {
-	case failing > 0:
-		return cli.AnswerNo("your instances had %s during the faults", cli.Plural(failing, "deviation"))
 	case found.Missing != "":
-		return fmt.Errorf("no deviation was seen during the faults, but some may have been missed: %s", found.Missing)
+		g.deviation = fmt.Errorf("no deviation was seen during the faults, but some may have been missed: %s", found.Missing)
+		g.unchecked = cli.AnswerNo("not everything was checked: %s", found.Missing)
 	case idle:
-		return cli.AnswerNo("nothing was checked: none of your instances took a step during the drill")
+		g.deviation = cli.AnswerNo("nothing was checked: none of your instances took a step during the drill")
+		g.unchecked = g.deviation
+	case blind != "":
+		g.unchecked = cli.AnswerNo("%s", blind)
 	}
-	return nil
+	if failing > 0 {
+		g.deviation = cli.AnswerNo("your instances had %s during the faults", cli.Plural(failing, "deviation"))
+	}
+	return g
 }
 
 // failing counts the deviations during faults that the list does not excuse. Those that were only counted are excused if all are.

@@ -2,6 +2,7 @@ package drill
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,6 +86,37 @@ func TestWhatFailsADrill(t *testing.T) {
 		watch := &drillWatch{kinds: map[drill.Deviation]bool{one: true}}
 		if n := watch.failing(&drill.Deviations{ByFault: []drill.Found{{Count: 200, First: []drill.Deviation{one}}}}, list); n > 0 != c.fails {
 			t.Errorf("%s: %d fail", name, n)
+		}
+	}
+}
+
+func TestWhatADrillHasNotChecked(t *testing.T) {
+	key := specName{"shop", "order"}
+	after := func(steps uint64, gate string) *standing {
+		return &standing{specs: []specName{key}, lists: map[specName]*spexv1.ListDeviationsResponse{key: {
+			Summary: &spexv1.DeviationSummary{UncheckedGate: gate}, Checked: []*spexv1.Checked{{Steps: steps}},
+		}}}
+	}
+	for name, c := range map[string]struct {
+		after          *standing
+		missing, want  string
+		deviationFails bool
+	}{
+		"all is checked":   {after: after(2, "")},
+		"a blind spot":     {after: after(2, "1 rule never ran"), want: "shop/order: 1 rule never ran"},
+		"no step":          {after: after(1, ""), want: "nothing was checked", deviationFails: true},
+		"reports are gone": {after: after(2, ""), missing: "a gap", want: "a gap", deviationFails: true},
+		"an older release": {want: "older release"},
+	} {
+		g := (&drillWatch{before: after(1, "")}).decide(&drill.Deviations{Missing: c.missing}, c.after)
+		report := &drill.Report{OK: true}
+		if err := (&drillFlags{failOnDeviation: true}).answer(report, g); (err != nil) != c.deviationFails {
+			t.Errorf("%s, with --fail-on-deviation: %v", name, err)
+		}
+		for _, f := range []*drillFlags{{failOnUnchecked: true}, {failOnUnchecked: true, failOnDeviation: true}} {
+			if err := f.answer(report, g); (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%s: %v, want %q", name, err, c.want)
+			}
 		}
 	}
 }

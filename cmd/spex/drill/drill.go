@@ -42,6 +42,8 @@ type drillFlags struct {
 	patience     time.Duration
 	// failOnDeviation makes the answer "no" if an instance of the user deviated during a fault.
 	failOnDeviation bool
+	// failOnUnchecked makes it "no" if a specification of the user has a blind spot.
+	failOnUnchecked bool
 	// breaks returns the name of a flag that the user has given although it has an effect only with faults,
 	// or "" if there is none.
 	breaks func() string
@@ -121,6 +123,7 @@ undone.`,
 	fl.BoolVar(&f.compare, "compare", true, "compare the states of all replicas at the end, which costs a walk over all of them")
 	cli.DurationVar(fl, &f.patience, "patience", time.Minute, "`time` that the cluster may take to be whole again, after a fault and at the end")
 	fl.BoolVar(&f.failOnDeviation, "fail-on-deviation", false, "exit with status 1 also when one of your instances deviated during a fault, unless that is known or on_error accepts it, or if none took a step")
+	fl.BoolVar(&f.failOnUnchecked, "fail-on-unchecked", false, "exit with status 1 also when anything of your specifications was not checked, or if none of your instances took a step")
 	f.breaks = func() (flag string) {
 		for _, name := range []string{"faults", "count", "hold", "settle"} {
 			if fl.Changed(name) {
@@ -147,6 +150,8 @@ func (f *drillFlags) check() error {
 		return cli.Usagef("--dev=%d: use 3 to 9 nodes; fewer do not survive the loss of one", f.dev)
 	case f.dev != 0 && f.failOnDeviation:
 		return cli.Usagef("--fail-on-deviation is about your instances, and the cluster of --dev has none: use --agent or --ask")
+	case f.dev != 0 && f.failOnUnchecked:
+		return cli.Usagef("--fail-on-unchecked is about your instances, and the cluster of --dev has none: use --agent or --ask")
 	case f.shards < 1 || f.shards > 64:
 		return cli.Usagef("--shards %d: use 1 to 64", f.shards)
 	case f.splitTo < 0 || f.splitTo > ring.MaxShards:
@@ -232,10 +237,10 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	verdict := drill.Check(h, final)
 	evidence = !verdict.OK()
 	report := drill.NewReport(h, verdict, faults)
-	var gate error
+	var gates gates
 	if watch != nil {
 		report.Deviations = watch.result(report)
-		gate = watch.gate(last, report.Deviations)
+		gates = watch.gates(last, report.Deviations)
 	}
 	if cut != nil {
 		report.Incomplete = cut.Error()
@@ -245,7 +250,7 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	err = errors.Join(
 		a.Emit(drillReport(report), func(w io.Writer, _ cli.Painter) { _ = report.WriteText(w) }),
 		f.writeFiles(h, final, verdict, report), cut)
-	no := f.answer(report, gate)
+	no := f.answer(report, gates)
 	if no != nil && err != nil {
 		a.Warnf("%v", err)
 	}
@@ -265,15 +270,17 @@ func cleanUp(ctx context.Context, a *cli.App, w *drill.Workload, patience time.D
 	}
 }
 
-// answer returns an error if the drill found violations. With --fail-on-deviation it also returns gate.
-func (f *drillFlags) answer(r *drill.Report, gate error) error {
+// answer returns an error if the drill found violations, or if a gate fails that the flags ask for.
+func (f *drillFlags) answer(r *drill.Report, g gates) error {
 	switch {
 	case !r.OK && f.dev != 0:
 		return cli.AnswerNo("the drill found %s; see the data and logs of the cluster", cli.Plural(len(r.Violations), "violation"))
 	case !r.OK:
 		return cli.AnswerNo("the drill found %s; the instances are left for you to look at", cli.Plural(len(r.Violations), "violation"))
-	case f.failOnDeviation:
-		return gate
+	case f.failOnDeviation && g.deviation != nil:
+		return g.deviation
+	case f.failOnUnchecked:
+		return g.unchecked
 	}
 	return nil
 }

@@ -85,6 +85,16 @@ func (s *standing) since(before *standing) (lines []string, steps uint64) {
 	return lines, steps
 }
 
+// unchecked says why the first specification fails --fail-on-unchecked, or returns "" if none does.
+func (s *standing) unchecked() string {
+	for _, key := range s.specs {
+		if why := s.lists[key].GetSummary().GetUncheckedGate(); why != "" {
+			return fmt.Sprintf("%s/%s: %s", key.namespace, key.name, why)
+		}
+	}
+	return ""
+}
+
 // excuses reports whether the list says that a deviation fails no gate: it is known, withdrawn, or accepted by on_error.
 func (s *standing) excuses(d drill.Deviation) bool {
 	list := s.lists[specName{d.Namespace, d.Spec}]

@@ -211,6 +211,8 @@ type WatchJSON struct {
 
 	Finding *view.RuleFindingJSON `json:"finding"` // for the kinds of rules, `withdrawn`, and the timeout of a state
 	Data    map[string]string     `json:"data"`    // the data of the step
+
+	DeviationID string `json:"deviation_id"` // the id in `spex deviations` that the report counts for, or withdraws from; else empty
 }
 
 // gapJSON states which reports of a shard are missing because the cluster no longer has them.
@@ -230,7 +232,7 @@ func reportToEvent(r client.Report) WatchJSON {
 		Deadline: view.TimeJSON(r.GetDeadline()), Rejected: r.GetRejected(), RunViolation: view.RunViolationToJSON(r.GetRunViolation()),
 		Joint: view.JointToJSON(r.GetJoint()), Cursor: r.Cursor,
 		OutcomeJSON: view.OutcomeToJSON(r), Allowed: r.GetAllowed(), AlsoDeviation: r.GetAlsoDeviation(), EventTime: view.TimeJSON(r.GetEventTime()),
-		Data: view.DataJSON(r.GetData()),
+		Data: view.DataJSON(r.GetData()), DeviationID: r.GetDeviationId(),
 	}
 	if f := r.GetFinding(); f != nil {
 		out.Finding = new(view.RuleFindingToJSON(f))
