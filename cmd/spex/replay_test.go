@@ -232,4 +232,34 @@ func TestReplayPendingVerdicts(t *testing.T) {
 	if r := parseReplay(t, sh.mustRun(t, cli.ExitOK, replayArgs(log, "--fail-on-deviation")...)); r.Events != 6 {
 		t.Errorf("summary %+v", r)
 	}
+	// Each case begins with the second action, which is forbidden. The gate waits for these verdicts.
+	if err := os.WriteFile(log, []byte("case;activity;at\nw0;a1;2026-01-01T00:00:00Z\nw1;a1;2026-01-01T00:00:00Z\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r = parseReplay(t, sh.mustRun(t, cli.ExitNo, replayArgs(log, "--fail-on-deviation")...))
+	if r.Pending != 0 || r.Conformance.Forbidden != 2 || !strings.Contains(sh.stderr.String(), "1 deviation open or back") {
+		t.Errorf("summary %+v\n%s", r, sh.stderr.String())
+	}
+}
+
+func TestReplayAndIngestWarnIfTheyCannotReadTheDeviations(t *testing.T) {
+	log, yaml := writeLog(t, 1, 1)
+	mapping := filepath.Join(t.TempDir(), "mapping.yaml")
+	text := "name: m\nsource: {jsonl: {file: \"-\"}}\nsteps:\n  - {spec: p, id: e.id, state: '\"start\"', begins: \"true\"}\n"
+	if err := os.WriteFile(mapping, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	sh := newShell(withFault(t, startServer(t), func(req any, serve func() (any, error)) (any, error) {
+		if _, ok := req.(*spexv1.ListDeviationsRequest); ok {
+			return nil, status.Error(codes.PermissionDenied, "not for you")
+		}
+		return serve()
+	}))
+	sh.mustRun(t, cli.ExitOK, "spec", "apply", yaml)
+	for _, args := range [][]string{replayArgs(log), replayArgs(log, "-o", "table"), {"ingest", mapping, "-o", "json"}, {"ingest", mapping}} {
+		sh.stdin = `{"id": "ingested"}`
+		if sh.mustRun(t, cli.ExitOK, args...); strings.Count(sh.stderr.String(), "could not read the deviations of p") != 1 {
+			t.Errorf("%v says on stderr: %s", args, sh.stderr.String())
+		}
+	}
 }

@@ -118,8 +118,12 @@ func (s Standing) Draw(w io.Writer, p cli.Painter) {
 			cli.Printf(w, "'spex deviations --spec %s' lists all.\n", ShellWord(s.specs[i]))
 		}
 	}
+}
+
+// Warn says on stderr why Draw and JSON lack a list, if they do.
+func (s Standing) Warn(a *cli.App) {
 	if s.err != nil {
-		cli.Printf(w, "\n%s\n", p.Paint(cli.Warn, s.err.Error()))
+		a.Warnf("%v", s.err)
 	}
 }
 
@@ -142,7 +146,7 @@ func (s Standing) Check(g Gates, own func(*spexv1.DeviationInfo) bool) error {
 	checked := false
 	for i, resp := range s.lists {
 		gates := g
-		if resp.GetSummary().GetFailing() > 0 && len(resp.GetFailures()) == 0 && !resp.GetListTruncated() && !resp.GetTruncated() {
+		if resp.GetSummary().GetFailing() > 0 && triage.Incomplete(resp) == nil && !resp.GetListTruncated() && !resp.GetTruncated() {
 			gates.Deviation = g.Deviation && slices.ContainsFunc(resp.GetList(), func(d *spexv1.DeviationInfo) bool { return d.GetFails() && own(d) })
 		}
 		err := gates.Check(resp.GetSummary())
