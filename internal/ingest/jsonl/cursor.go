@@ -12,23 +12,41 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/atomicfile"
-	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 // cursor is how far a log is read. It knows its file by the content, since rotation renames, copies and packs files.
 type cursor struct {
 	// Destination is where the records went.
 	Destination string `json:"destination"`
+	bookmark
+	// RotatedAs is the path that a rotated file had, if the usual names do not show it to be one.
+	RotatedAs string `json:"rotated_as,omitempty"`
+	// Set has the other files of a pattern.
+	Set *setCursor `json:"set,omitempty"`
+}
+
+// bookmark is how far one file is read.
+type bookmark struct {
 	// Modified is when the file was last changed, as far as is known. Files that were changed later follow it.
 	Modified time.Time `json:"modified"`
 	// First and Last are the first record of the file and the last that was read. Their lines are 0 before there is one.
 	First landmark `json:"first"`
 	Last  landmark `json:"last"`
-	// Stream and Number are the position of Last.
+	// lastPosition is that of the last line up to Last that is JSON, and Prefixed that of the last one with a prefix.
+	lastPosition
+	Prefixed lastPosition `json:"prefixed,omitzero"`
+}
+
+// lastPosition is the position of a line. It has no Stream before the first.
+type lastPosition struct {
 	Stream string `json:"stream"`
 	Number uint64 `json:"number"`
+}
+
+func (b bookmark) valid() bool {
+	named := func(p lastPosition) bool { return p.Stream == "" || filepath.IsLocal(p.Stream) }
+	return b.Last.Offset >= 0 && b.First.Offset >= 0 && named(b.lastPosition) && named(b.Prefixed)
 }
 
 // landmark is a record in a file.
@@ -51,13 +69,13 @@ func (l landmark) isIn(f *logFile) bool {
 	return err == nil && sum.Sum64() == l.Sum
 }
 
-func (c cursor) isIn(f *logFile) bool { return c.Last.Line > 0 && c.First.isIn(f) && c.Last.isIn(f) }
+func (b bookmark) isIn(f *logFile) bool { return b.Last.Line > 0 && b.First.isIn(f) && b.Last.isIn(f) }
 
-// advance moves the cursor behind a record.
-func (c *cursor) advance(value jsonrecords.Value, line, offset int64, at source.Position, first bool) {
-	c.Last, c.Stream, c.Number = landmark{line, offset, len(value), xxhash.Sum64String(string(value))}, at.Stream, at.Offset
+// advance moves the bookmark behind the line that ids has taken last.
+func (b *bookmark) advance(text string, line, offset int64, ids *positions, first bool) {
+	b.Last, b.lastPosition, b.Prefixed = landmark{line, offset, len(text), xxhash.Sum64String(text)}, ids.plain.last(), ids.prefixed.last()
 	if first {
-		c.First = c.Last
+		b.First = b.Last
 	}
 }
 
@@ -81,7 +99,7 @@ func loadCursor(path string) (*cursor, error) {
 		return nil, err
 	}
 	var c cursor
-	if err := json.Unmarshal(text, &c); err != nil || c.Last.Offset < 0 || c.First.Offset < 0 || c.Stream != "" && !filepath.IsLocal(c.Stream) {
+	if err := json.Unmarshal(text, &c); err != nil || !c.valid() || !c.Set.valid() {
 		return nil, fmt.Errorf("%s is damaged: remove it, and the present file is read from its start", path)
 	}
 	return &c, nil

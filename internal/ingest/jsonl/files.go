@@ -117,69 +117,99 @@ func (f *logFile) has(want []byte, offset int64) (bool, error) {
 	return bytes.Equal(got[:n], want), err
 }
 
-// stamp matches what rotation adds to a name: a number, a date or a time.
-const stamp = `[._-]([0-9][0-9T:._Z-]*|old)`
+// packedSuffix matches the end of the name of a packed file, and otherPacking how those begin that are not gzip.
+const packedSuffix = `\.(?:gz|xz|zst|bz2|lz4|zip)`
 
-// former returns the rotated files that are not empty, the oldest first.
-func (c Config) former() ([]entry, error) {
-	for { // until no file was renamed meanwhile
-		first, err := c.listFormer()
-		if err != nil {
-			return nil, err
-		}
-		second, err := c.listFormer()
-		if err != nil || slices.EqualFunc(first, second, func(a, b entry) bool { return a.path == b.path && os.SameFile(a.FileInfo, b.FileInfo) }) {
-			slices.SortStableFunc(second, func(a, b entry) int {
-				return cmp.Or(a.ModTime().Compare(b.ModTime()), cmp.Compare(generation(b.path), generation(a.path)))
-			})
-			return second, err
-		}
-	}
+var (
+	isPacked     = regexp.MustCompile(packedSuffix + `$`)
+	otherPacking = []string{"\xfd7zXZ\x00", "\x28\xb5\x2f\xfd", "BZh", "\x04\x22\x4d\x18", "PK\x03\x04"}
+)
+
+func (f *logFile) packedOtherwise() bool {
+	return slices.ContainsFunc(otherPacking, func(magic string) bool { return bytes.HasPrefix(f.head, []byte(magic)) })
 }
 
-func (c Config) listFormer() (list []entry, err error) {
-	paths, err := c.formerPaths()
+// unpackedName returns the name that a file had before it was packed.
+func unpackedName(path string) string {
+	if ext := filepath.Ext(path); isPacked.MatchString(ext) {
+		return strings.TrimSuffix(path, ext)
+	}
+	return path
+}
+
+// resolve follows links, also to a file that is missing at the moment.
+func resolve(path string) string {
+	for range 40 {
+		target, err := os.Readlink(path)
+		if err != nil {
+			break
+		}
+		if dir, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil && !filepath.IsAbs(target) {
+			target = filepath.Join(dir, target)
+		}
+		path = target
+	}
+	return filepath.Clean(path)
+}
+
+// entriesOf returns the regular files among the paths that are not empty, and are not being packed into.
+func entriesOf(paths []string) (list []entry) {
+	slices.Sort(paths)
+	paths = slices.Compact(paths)
 	for _, path := range paths {
-		plain, packed := strings.CutSuffix(path, ".gz")
-		if _, packing := slices.BinarySearch(paths, plain); packed && packing || filepath.Clean(path) == filepath.Clean(c.File) {
-			continue
+		if plain := unpackedName(path); plain != path {
+			if _, packing := slices.BinarySearch(paths, plain); packing {
+				continue
+			}
 		}
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
 			list = append(list, entry{path, info})
 		}
 	}
-	return list, err
+	return list
 }
 
-// formerPaths returns sorted paths.
-func (c Config) formerPaths() (paths []string, err error) {
-	if c.Rotated != "" {
-		paths, err = filepath.Glob(c.Rotated)
-		slices.Sort(paths)
-		return paths, err
-	}
-	dir, base := filepath.Dir(c.File), filepath.Base(c.File)
-	ext := filepath.Ext(base)
-	stem, suffix := regexp.QuoteMeta(strings.TrimSuffix(base, ext)), regexp.QuoteMeta(ext)
-	rotated, err := regexp.Compile(`^` + stem + `(` + suffix + stamp + `|` + stamp + suffix + `)(\.gz)?$`)
-	if err != nil {
-		return nil, err
-	}
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		if rotated.MatchString(e.Name()) {
-			paths = append(paths, filepath.Join(dir, e.Name()))
+// steadily lists files until none was renamed meanwhile, and returns each once, the oldest first.
+func steadily(list func() ([]entry, error)) ([]entry, error) {
+	for {
+		first, err := list()
+		if err != nil {
+			return nil, err
+		}
+		second, err := list()
+		if err != nil || slices.EqualFunc(first, second, func(a, b entry) bool { return a.path == b.path && sameFile(a, b) }) {
+			slices.SortStableFunc(second, func(a, b entry) int {
+				return cmp.Or(a.ModTime().Compare(b.ModTime()), cmp.Compare(generation(b.path), generation(a.path)))
+			})
+			return slices.CompactFunc(second, sameFile), err
 		}
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
+}
+
+func sameFile(a, b entry) bool { return os.SameFile(a.FileInfo, b.FileInfo) }
+
+func indexOf(list []entry, file fs.FileInfo) int {
+	return slices.IndexFunc(list, func(e entry) bool { return os.SameFile(e.FileInfo, file) })
+}
+
+// find returns the index of the newest of the files that has the bookmark, or -1. It passes over those that it may not read.
+func (b bookmark) find(list []entry) (int, error) {
+	for i := len(list) - 1; i >= 0 && b.Last.Line > 0; i-- {
+		file, err := list[i].reopen()
+		if errors.Is(err, fs.ErrPermission) {
+			continue
+		}
+		has := err == nil && b.isIn(file)
+		if file.close(); err != nil || has {
+			return i, err
+		}
 	}
-	return paths, err
+	return -1, nil
 }
 
 // generation returns 2 for app.log.2, which is older than app.log.1, and 0 for a name with a date.
 func generation(path string) int {
-	if ext := filepath.Ext(strings.TrimSuffix(path, ".gz")); len(ext) <= len(".999") {
+	if ext := filepath.Ext(unpackedName(path)); len(ext) <= len(".999") {
 		n, _ := strconv.Atoi(strings.TrimPrefix(ext, "."))
 		return n
 	}

@@ -25,6 +25,8 @@ type world struct {
 	*store
 	config  Config
 	options source.Options
+	// pattern, if set, is followed in the place of the file.
+	pattern string
 	writer  *os.File
 	// unwritten is the rest of a half-written line.
 	unwritten string
@@ -55,7 +57,11 @@ func (w *world) restart() {
 	w.stop()
 	ctx, cancel := context.WithCancel(w.Context())
 	ended := make(chan error)
-	go func() { ended <- read(ctx, w.config, w.options, w.store) }()
+	c := w.config
+	if w.pattern != "" {
+		c.File = filepath.Join(filepath.Dir(c.File), w.pattern)
+	}
+	go func() { ended <- read(ctx, c, w.options, w.store) }()
 	w.stop = func() {
 		cancel()
 		if err := <-ended; !errors.Is(err, context.Canceled) {
@@ -301,13 +307,13 @@ func TestWriterWithoutAppendLeavesAHole(t *testing.T) {
 
 func TestNamesOfRotatedFiles(t *testing.T) {
 	dir := t.TempDir()
-	want := []string{"app.log.10.gz", "app.log.2", "app.log.1", "app-2026-01-31T18-00-00.000.log", "app.1.log", "app.log-20260131", "app.log.old"}
-	for _, name := range append([]string{"app.log", "app-errors.log", "app2.log", "app.log.swp", "app.log.2.gz", "other.log.1"}, want...) {
+	want := []string{"app.log.10.gz", "app.log.2", "app.log.1", "app-2026-01-31T18-00-00.000.log", "app.log-20260131", "app.log.old"}
+	for _, name := range append([]string{"app.log", "app-errors.log", "app2.log", "app.1.log", "app-8081.log", "app.log.swp", "app.log.2.gz", "other.log.1"}, want...) {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte("{}"), 0o600))
 		must(t, os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Unix(1, 0)))
 	}
 	for pattern, want := range map[string][]string{"": want, filepath.Join(dir, "app?.log"): {"app2.log"}} {
-		former, err := Config{File: filepath.Join(dir, "app.log"), Rotated: pattern}.former()
+		former, err := rotation{file: filepath.Join(dir, "app.log"), pattern: pattern}.former()
 		if err != nil || !slices.EqualFunc(former, want, func(e entry, name string) bool { return e.Name() == name }) {
 			t.Errorf("%q: %v, %v", pattern, former, err)
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/internal/ingest/source"
-	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
 const (
@@ -40,6 +39,8 @@ type identities struct {
 	// dir has the files. Without one, an input is one stream.
 	dir string
 	log *slog.Logger
+	// kind sets the names of its streams apart from those of other identities.
+	kind string
 
 	// next is the position of the next record if it continues the stream.
 	next source.Position
@@ -50,18 +51,27 @@ type identities struct {
 	pruned       time.Time
 }
 
-// record returns the next record of the input: value, or else bad.
-func (d *identities) record(value jsonrecords.Value, bad *jsonrecords.Error, at source.Place) source.Record {
-	if bad != nil {
-		return source.Record{Err: bad.Err, Place: at}
+// last returns the position of the last record.
+func (d *identities) last() lastPosition {
+	if d.next.Stream == "" {
+		return lastPosition{}
 	}
-	return source.Record{JSON: string(value), Place: at, Position: d.position(string(value))}
+	return lastPosition{d.next.Stream, d.next.Offset - 1}
+}
+
+// goOn makes the next record follow a position. The zero value begins an input.
+func (d *identities) goOn(after lastPosition) {
+	if after.Stream == "" {
+		d.seek(source.Position{})
+	} else {
+		d.seek(source.Position{Stream: after.Stream, Offset: after.Number + 1})
+	}
 }
 
 func (d *identities) position(record string) source.Position {
 	sum := uint32(xxhash.Sum64String(record))
 	for d.next.Stream == "" || !d.continues(sum) {
-		name := sha256.Sum256(fmt.Appendf(nil, "%s %d %s", d.next.Stream, d.next.Offset, record))
+		name := sha256.Sum256(fmt.Appendf(nil, "%s%s %d %s", d.kind, d.next.Stream, d.next.Offset, record))
 		d.seek(source.Position{Stream: hex.EncodeToString(name[:12])})
 	}
 	at := d.next
@@ -91,7 +101,7 @@ func (d *identities) continues(sum uint32) bool {
 	return known == sum || known == 0 // a crash of the machine may leave holes
 }
 
-// seek makes next the position of the next record. The zero value begins an input.
+// seek makes next the position of the next record.
 func (d *identities) seek(next source.Position) {
 	d.close()
 	if d.next = next; d.dir == "" || next.Stream == "" {

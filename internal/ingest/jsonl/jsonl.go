@@ -1,5 +1,5 @@
 // Package jsonl is the source of spex ingest for JSON Lines: standard input or a file to its end, or
-// a file that is followed across its rotations.
+// a file that is followed across its rotations. A pattern stands for several files.
 package jsonl
 
 import (
@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 
 	"github.com/spexio/spex/internal/ingest/source"
@@ -26,7 +27,7 @@ const MaxLineBytes = 64 << 20
 
 // Config is the key jsonl of a mapping.
 type Config struct {
-	// File is a path, or "-" for standard input.
+	// File is a path, a pattern with * or ?, or "-" for standard input.
 	File string `yaml:"file"`
 	// Follow waits for more lines, also in the files that take the place of File.
 	Follow bool `yaml:"follow"`
@@ -47,6 +48,7 @@ type reader struct {
 // New checks the configuration. It opens nothing.
 func New(c Config, o source.Options) (source.Source, error) {
 	_, badPattern := filepath.Match(c.Rotated, "")
+	_, badFile := filepath.Match(c.File, "")
 	switch {
 	case c.File == "":
 		return nil, errors.New(`jsonl has no file: give a path, or "-" for standard input`)
@@ -54,6 +56,8 @@ func New(c Config, o source.Options) (source.Source, error) {
 		return nil, errors.New("standard input is read until it is closed: leave out follow")
 	case c.Rotated != "" && !c.Follow:
 		return nil, errors.New("rotated is for a file that is followed: add follow: true")
+	case isPattern(c.File) && badFile != nil:
+		return nil, fmt.Errorf("file: %w", badFile)
 	case badPattern != nil:
 		return nil, fmt.Errorf("rotated: %w", badPattern)
 	case c.MaxLineBytes < 0 || c.MaxLineBytes > MaxLineBytes:
@@ -69,12 +73,32 @@ func (r *reader) Read(ctx context.Context, sink source.Sink) error {
 	if err != nil {
 		return err
 	}
-	ids := &identities{dir: dir, log: r.Log}
+	ids := newPositions(dir, r.Log)
 	defer ids.close()
 	if r.Follow {
-		return follow(ctx, r, ids, sink)
+		return follow(ctx, r, dir, ids, sink)
 	}
-	return r.readOnce(ctx, ids, sink)
+	if !isPattern(r.File) {
+		return r.readOnce(ctx, r.File, ids, sink)
+	}
+	files, err := steadily(func() ([]entry, error) { return matches(r.File), nil })
+	if len(files) == 0 {
+		return cmp.Or(err, fmt.Errorf("no file that has text matches the pattern %s", r.File))
+	}
+	for _, e := range files {
+		ids.goOn(bookmark{})
+		if err := r.readOnce(ctx, e.path, ids, sink); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recordOptions returns how records are read. A mapping that names Docker's field log, or only fields of Docker, gets those.
+func (r *reader) recordOptions() jsonrecords.Options {
+	isLog := func(keys []string) bool { return slices.Equal(keys, []string{"log"}) }
+	isOwn := func(keys []string) bool { return keys[0] != "stream" && keys[0] != "time" && keys[0] != "attrs" }
+	return jsonrecords.Options{MaxBytes: r.MaxLineBytes, KeepDocker: slices.ContainsFunc(r.Fields, isLog) || !slices.ContainsFunc(r.Fields, isOwn)}
 }
 
 // stateDir creates the directory of the mapping. It returns "" if the run must do without one.
@@ -102,9 +126,9 @@ func (r *reader) stateDir() (string, error) {
 	return "", nil
 }
 
-// readOnce reads the input to its end.
-func (r *reader) readOnce(ctx context.Context, ids *identities, sink source.Sink) error {
-	name, size := r.File, int64(0)
+// readOnce reads an input to its end.
+func (r *reader) readOnce(ctx context.Context, path string, ids *positions, sink source.Sink) error {
+	name, size := path, int64(0)
 	if name == "-" {
 		name = "stdin"
 	} else if info, err := os.Stat(name); err != nil {
@@ -117,7 +141,7 @@ func (r *reader) readOnce(ctx context.Context, ids *identities, sink source.Sink
 	pipe, filler := io.Pipe()
 	defer pipe.Close()
 	defer context.AfterFunc(ctx, func() { filler.CloseWithError(ctx.Err()) })()
-	go func() { filler.CloseWithError(r.copyTo(filler)) }()
+	go func() { filler.CloseWithError(r.copyTo(filler, path)) }()
 	var used, stored atomic.Int64
 	in, err := decoded(readerFunc(func(p []byte) (int, error) {
 		ids.flush()
@@ -133,7 +157,7 @@ func (r *reader) readOnce(ctx context.Context, ids *identities, sink source.Sink
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	records, prefix := jsonrecords.NewReader(in, jsonrecords.Options{MaxBytes: r.MaxLineBytes}), name+":"
+	records, prefix := jsonrecords.NewReader(in, r.recordOptions()), name+":"
 	for {
 		rec, err := records.Next()
 		bad, isBad := errors.AsType[*jsonrecords.Error](err)
@@ -143,16 +167,18 @@ func (r *reader) readOnce(ctx context.Context, ids *identities, sink source.Sink
 		case err != nil && (!isBad || bad.Fatal):
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		if err := sink.Put(ctx, ids.record(rec.Value, bad, source.Place{Prefix: prefix, Number: int64(rec.Line)})); err != nil {
-			return err
+		if record, ok := ids.record(rec, bad, source.Place{Prefix: prefix, Number: int64(rec.Line)}); ok {
+			if err := sink.Put(ctx, record); err != nil {
+				return err
+			}
 		}
 	}
 }
 
-func (r *reader) copyTo(w io.Writer) error {
+func (r *reader) copyTo(w io.Writer, path string) error {
 	in := r.Stdin
-	if r.File != "-" {
-		f, err := os.Open(r.File) // a named pipe blocks here
+	if path != "-" {
+		f, err := os.Open(path) // a named pipe blocks here
 		if err != nil {
 			return errors.Unwrap(err)
 		}

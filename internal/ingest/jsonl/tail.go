@@ -24,6 +24,13 @@ type tail struct {
 	offset int64
 	// hasCursor is set if the last record that was read is one of this file, and gone if no listed file has that.
 	hasCursor, gone bool
+	// watched is when its place among the rotated files was last known. missed is set if a file may have come and gone since.
+	watched time.Time
+	missed  bool
+	// over is set for a file of a pattern that gets no more lines.
+	over bool
+	// reported is the last line that the sink has got.
+	reported int64
 	// next is the file after this one, once there is one.
 	next *tail
 
@@ -38,9 +45,16 @@ type tail struct {
 	rest io.Reader
 }
 
+// resume returns a tail that goes on behind a bookmark in the file.
+func resume(file *logFile, b bookmark) *tail {
+	return &tail{logFile: file, offset: b.Last.end(), hasCursor: true}
+}
+
 func (t *tail) begin(maxLine int) (err error) {
 	t.maxLine, t.modified = maxLine, t.ModTime()
 	switch {
+	case t.packedOtherwise():
+		t.unpacked = readerFunc(func([]byte) (int, error) { return 0, errors.New("only gzip can be read") })
 	case t.packed():
 		text, failure := t.from(t.offset)
 		if t.unpacked = text; failure != nil {
@@ -128,7 +142,7 @@ func (t *tail) end() {
 		return
 	}
 	t.rest = bytes.NewReader(nil)
-	if _, err := jsonrecords.Parse(string(t.partial) + string(line)); err == nil && len(line) > 0 {
+	if len(line) > 0 && jsonrecords.IsOneLine(string(t.partial), string(line)) {
 		t.rest, t.next.offset = bytes.NewReader(line), t.next.start+int64(len(line))
 	}
 }

@@ -29,9 +29,9 @@ func (s Source) open(o source.Options) (source.Source, error) {
 // Ends reports whether the input has an end.
 func (s Source) Ends() bool { return s.JSONL != nil && !s.JSONL.Follow }
 
-// Open returns the source of the mapping, which has not read anything yet. It sets the name in o.
+// Open returns the source of the mapping, which has not read anything yet. It sets the name and the fields in o.
 func (m *Mapping) Open(o source.Options) (source.Source, error) {
-	o.Name = m.Name
+	o.Name, o.Fields = m.Name, m.paths()
 	s, err := m.Source.open(o)
 	if err != nil {
 		return nil, m.sourceAt.wrap(err)

@@ -36,6 +36,8 @@ type Options struct {
 	// ReadOnly is set for dry runs and discovery. The source confirms nothing, leaves
 	// nothing behind, and does not disturb a copy that ingests at the same time.
 	ReadOnly bool
+	// Fields has the keys of each field of a record that the mapping names.
+	Fields [][]string
 	// Getenv reads the variables that hold secrets.
 	Getenv func(name string) string
 	// Stdin is the standard input of the command.

@@ -271,7 +271,7 @@ func (g *guesser) guessTime() {
 	events := slices.DeleteFunc(slices.Clone(g.rows), func(row []string) bool {
 		return len(g.taken) > 1 && !slices.ContainsFunc(g.taken, func(at int) bool { return clean(raw(row, at)) != "" })
 	})
-	at, clock, candidates := g.guessTimes(events, g.taken)
+	at, clock, candidates := g.guessOwnTimes(events, g.taken)
 	g.maybe["timestamp"] = candidates
 	g.take("time", &g.cols.Timestamp, at)
 	g.take("time of day", &g.clockName, clock)

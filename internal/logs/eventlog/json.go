@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spexio/spex/internal/text/jsonrecords"
@@ -45,6 +46,8 @@ type jsonTable struct {
 	// wrapped is the path of a list of objects in the first record.
 	wrapped string
 	cells   []string
+	// inContainer is set if some of the first records had a wrapper, and ownTime if a program wrote a field time.
+	inContainer, ownTime bool
 }
 
 // gapReader fails if it reads more than maxJSONGap bytes before n is set to 0 again.
@@ -74,6 +77,7 @@ func newJSONSource(l *Log, in io.Reader) (*tableSource, error) {
 			return nil, err
 		}
 		first, size = append(first, r), size+len(r.Value)
+		t.inContainer, t.ownTime = t.inContainer || r.Inner != "", t.ownTime || r.Inner.Get(jsonrecords.PathOf(wrapperTime)) != ""
 		for path, value := range r.Value.Leaves() {
 			if len(path) > maxJSONPath {
 				continue
@@ -94,6 +98,19 @@ func newJSONSource(l *Log, in io.Reader) (*tableSource, error) {
 		s.sample = append(s.sample, sampleRow{record: record{cells: t.cellsOf(r, make([]string, len(s.header))), line: r.Line}, json: r.Value})
 	}
 	return s, s.locate()
+}
+
+// wrapperTime is the column with the time at which a container runtime took a line.
+const wrapperTime = "time"
+
+// guessOwnTimes is guessTimes, which takes the time of a wrapper only if the program has none.
+func (s *tableSource) guessOwnTimes(rows [][]string, taken []int) (date, clock int, candidates []string) {
+	if t := s.json; t != nil && t.inContainer && !t.ownTime {
+		if date, clock, candidates = s.guessTimes(rows, append(slices.Clip(taken), slices.Index(s.header, wrapperTime))); date >= 0 || len(candidates) > 0 {
+			return date, clock, candidates
+		}
+	}
+	return s.guessTimes(rows, taken)
 }
 
 // addColumn adds a column for a path of JSON, and returns its position.
@@ -138,7 +155,9 @@ func (t *jsonTable) read() (jsonrecords.Record, error) {
 	l := t.log
 	for {
 		r, err := t.r.Next()
-		if err == nil {
+		if err == nil && r.Value == "" {
+			continue
+		} else if err == nil {
 			l.counts.Read++
 			t.in.n, r.Value = 0, r.Value.Resolved()
 			return r, nil

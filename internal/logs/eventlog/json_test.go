@@ -39,6 +39,26 @@ func TestJSONLines(t *testing.T) {
 	})
 }
 
+func TestContainerLogs(t *testing.T) {
+	const early, late = "2026-03-02T08:00:00.5Z", "2026-03-02T08:01:00.5Z"
+	docker := func(text, at string) string {
+		return fmt.Sprintf(`{"log":%q,"stream":"stdout","time":%q}`+"\n", text, at)
+	}
+	const order, pay = `{"order_id":1,"event":"order"`, `{"order_id":1,"event":"pay"`
+	checkExports(t, []export{
+		{"Docker", docker("up\n", early) + docker(payRecord[:20], early) + docker(payRecord[20:]+"\n", early) + docker(orderRecord+"\n", late), Options{}, paid, `it has no "order_id" (line 1)`},
+		{"the time of the program", docker(pay+`,"ts":1772442360}`+"\n", early) + docker(order+`,"ts":1772442300}`+"\n", late), Options{}, paid, `the time from "ts"`},
+		{"the time of the wrapper", late + " stdout F " + pay + "}\n" + early + " stderr F " + order + "}\n", Options{}, paid, `the time from "time"`},
+		{"Kubernetes, cut off", early + " stdout F " + orderRecord + "\n" + late + " stdout P " + pay + "\n", Options{}, refused, "export:2: cannot be read: a partial line"},
+		{"Compose", "Attaching to shop-1\nshop-1  | " + payRecord + "\nshop-2  | " + orderRecord, Options{SkipBadLines: true}, paid, "1 line cannot be read"},
+		{"one container of Compose", "a-1  | " + payRecord + "\nb-1  | " + orderRecord, Options{Where: []Match{{Column: "container", Value: "b-1"}}}, "1: order\n", "reading"},
+		{"Lambda", "START RequestId: 7 Version: $LATEST\n" + early + "\tundefined\tINFO\t" + orderRecord + "\n", Options{}, "1: order\n", "1 record was passed over"},
+		{"a table that looks like Lambda", "time\tcase\tevent\tdata\n" + early + "\tundefined\terror\t{\"a\":1}\n", Options{}, "undefined: error\n", "reading"},
+		{"a hole", strings.Repeat("\x00", 3*maxHeader+1) + twoRecords, Options{}, paid, ""},
+		{"only a hole", strings.Repeat("\x00", 3*maxHeader), Options{}, refused, "zero byte"},
+	})
+}
+
 func TestJSONArrays(t *testing.T) {
 	indented := strings.NewReplacer("{", "{\n  ", ",", ",\n  ", "}", "\n}")
 	checkExports(t, []export{

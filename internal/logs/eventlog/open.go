@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/transform"
 
+	"github.com/spexio/spex/internal/text/jsonrecords"
 	"github.com/spexio/spex/internal/text/textin"
 )
 
@@ -60,6 +61,7 @@ func (l *Log) open(r io.Reader) error {
 	if book != nil {
 		return l.openBook(book)
 	}
+	skipHole(packed)
 	if l.text, err = l.decode(packed); err != nil {
 		return err
 	}
@@ -95,6 +97,28 @@ func (l *Log) open(r io.Reader) error {
 		return err
 	default:
 		return fmt.Errorf("event log: unknown format %q: use csv, json or xes", l.opts.Format)
+	}
+}
+
+// maxHole bounds the zero bytes before a log, since an input may have nothing else.
+const maxHole = 4 << 30
+
+// skipHole passes over the zero bytes that a writer without O_APPEND leaves when its file is truncated. Fewer than four may be
+// part of a character. If nothing follows them, it leaves the last ones for the error.
+func skipHole(br *bufio.Reader) {
+	if head, _ := br.Peek(4); string(head) != "\x00\x00\x00\x00" {
+		return
+	}
+	for skipped := int64(0); skipped < maxHole; {
+		head, err := br.Peek(br.Size()) // an error comes again with the next read
+		if bytes.Count(head, []byte{0}) < len(head) {
+			_, _ = br.Discard(len(head) - len(bytes.TrimLeft(head, "\x00")))
+			return
+		} else if err != nil {
+			return
+		}
+		n, _ := br.Discard(len(head) - 8)
+		skipped += int64(n)
 	}
 }
 
@@ -148,7 +172,7 @@ func format(given Format, base string, head []byte) Format {
 		return CSV
 	case bytes.HasPrefix(begin, []byte("<")):
 		return XES
-	case jsonLine.Match(begin): // lines of text may stand before JSON Lines
+	case jsonLine.Match(begin), jsonrecords.HasPrefixedLines(string(begin)): // lines of text may stand before JSON Lines
 		return JSON
 	default:
 		return CSV

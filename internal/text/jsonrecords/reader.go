@@ -1,5 +1,6 @@
 // Package jsonrecords reads JSON objects from JSON Lines or from a JSON array, in bounded
 // memory and with the place of each. Records stay text, so their numbers stay exact.
+// It takes off what Docker, Kubernetes, Compose and Lambda put around the lines of a program.
 package jsonrecords
 
 import (
@@ -27,12 +28,24 @@ type Options struct {
 	// array if it begins with "[{" or "[]", and a sequence of indented objects, as jq
 	// writes them, if its first line is "{".
 	LinesOnly bool
+	// KeepDocker leaves a record of Docker its field log, and lets its fields hide those of the program.
+	KeepDocker bool
+	// Partials is for an input that goes on in another: its end does not end the partial lines of a container.
+	Partials *Partials
 }
 
 // A Record is an object with its place.
 type Record struct {
+	// Value is absent if the line of a container is empty, or goes on in a later one. Otherwise it has the fields of the wrapper,
+	// and then those of the program, so it must be Resolved.
 	Value Value
-	// Line is where it begins, from 1.
+	// Inner is what the program wrote, if that is an object in a wrapper.
+	Inner Value
+	// Text is what the input has at Offset. Of records that cannot be read, only those of Docker have it.
+	Text string
+	// Prefixed says that the line does not begin with Text, or Text not with JSON.
+	Prefixed bool
+	// Line is where it begins, from 1. A line that came in pieces has the place of the last.
 	Line int
 	// Offset is the number of bytes before it.
 	Offset int64
@@ -71,32 +84,51 @@ type Reader struct {
 	in      *bufio.Reader
 	options Options
 	next    expecting
-	line    int
-	offset  int64
-	record  []byte
-	failed  error
+	// line is the present one, and lastLine that of the last record.
+	line, lastLine int
+	offset         int64
+	record         []byte
+	failed         error
+	partials       *Partials
+	// afterZeros is the offset behind the last zero byte that was passed over.
+	afterZeros int64
 }
 
 // NewReader returns a reader of in.
 func NewReader(in io.Reader, o Options) *Reader {
 	o.MaxBytes = cmp.Or(o.MaxBytes, DefaultMaxBytes)
-	return &Reader{in: bufio.NewReaderSize(in, 64<<10), options: o, line: 1}
+	return &Reader{in: bufio.NewReaderSize(in, 64<<10), options: o, line: 1, partials: cmp.Or(o.Partials, new(Partials)), afterZeros: -1}
 }
 
 // Offset returns how many bytes have been used.
 func (r *Reader) Offset() int64 { return r.offset }
 
-// Next returns the next record, or io.EOF. It passes over empty lines. With an *Error the
-// record has only its place, and reading may go on unless the error is fatal. Any other
+// Waiting reports whether the line of a container has begun and not ended; see Partials.Waiting.
+func (r *Reader) Waiting() bool { return r.partials.Waiting() }
+
+// Next returns the next record, or io.EOF. It passes over empty lines, and zero bytes before a record. With an *Error the
+// record has no value, and reading may go on unless the error is fatal. Any other
 // error is that of the input.
 func (r *Reader) Next() (Record, error) {
+	if r.partials.lost > 0 {
+		r.partials.lost--
+		return Record{Line: r.lastLine, Offset: r.offset}, &Error{Line: r.lastLine, Err: errNoEnd}
+	}
 	if r.failed == nil {
 		r.failed = r.seek()
 	}
 	if r.failed != nil {
+		if r.failed == io.EOF && r.options.Partials == nil {
+			r.partials.giveUp(&r.partials.stdout)
+			r.partials.giveUp(&r.partials.stderr)
+		}
+		if r.partials.lost > 0 {
+			return r.Next()
+		}
 		return Record{Line: r.line, Offset: r.offset}, r.failed
 	}
-	rec := Record{Line: r.line, Offset: r.offset}
+	rec := Record{Line: r.line, Offset: r.offset, Prefixed: r.offset == r.afterZeros}
+	r.lastLine = rec.Line
 	r.record = r.record[:0]
 	if r.next == line {
 		r.failed = r.readLine()
@@ -109,7 +141,7 @@ func (r *Reader) Next() (Record, error) {
 	var err error
 	if len(r.record) > r.options.MaxBytes {
 		err = r.tooLarge()
-	} else if rec.Value, err = Parse(string(r.record)); err == nil {
+	} else if err = r.unwrap(string(r.record), &rec); err == nil {
 		return rec, nil
 	}
 	return rec, &Error{Line: rec.Line, Err: err}
@@ -134,6 +166,10 @@ func (r *Reader) seek() error {
 				r.next = line
 			}
 		case isSpace(c):
+		case c == 0: // A writer without O_APPEND leaves a hole when its file is truncated.
+			ahead, _ = r.in.Peek(r.in.Buffered())
+			r.skip(len(ahead) - len(bytes.TrimLeft(ahead, "\x00")) - 1)
+			r.afterZeros = r.offset + 1
 		case c == bom[0] && r.startsWith(bom): // Also later than at the start: files get concatenated.
 			r.skip(len(bom) - 1)
 		case r.next == start:

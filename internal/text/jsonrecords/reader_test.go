@@ -86,6 +86,9 @@ func FuzzReader(f *testing.F) {
 	for _, c := range inputs {
 		f.Add(c.in[:min(len(c.in), 300)])
 	}
+	for _, c := range wrappedInputs {
+		f.Add(c.in)
+	}
 	f.Fuzz(func(t *testing.T, in string) {
 		o := Options{MaxBytes: 200}
 		if whole, slowly := readAll(strings.NewReader(in), o), readAll(iotest.OneByteReader(strings.NewReader(in)), o); whole != slowly {
@@ -94,7 +97,7 @@ func FuzzReader(f *testing.F) {
 		r := NewReader(strings.NewReader(in), o)
 		for range len(in) {
 			rec, err := r.Next()
-			if err == nil && (!json.Valid([]byte(rec.Value)) || !strings.HasPrefix(in[rec.Offset:], string(rec.Value)) || rec.Line != 1+strings.Count(in[:rec.Offset], "\n")) {
+			if err == nil && (rec.Value != "" && !json.Valid([]byte(rec.Value)) || rec.Text == "" || !strings.HasPrefix(in[rec.Offset:], rec.Text) || rec.Line != 1+strings.Count(in[:rec.Offset], "\n")) {
 				t.Fatalf("%+v", rec)
 			}
 		}

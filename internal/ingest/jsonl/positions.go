@@ -1,0 +1,47 @@
+package jsonl
+
+import (
+	"log/slog"
+
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/text/jsonrecords"
+)
+
+// positions gives the lines of an input their positions, as they stand in the input: each piece of a container's line has one.
+// Lines with a prefix are counted apart. Earlier releases took them for bad lines, and the positions that they gave the others
+// must stay the same.
+type positions struct{ plain, prefixed identities }
+
+func newPositions(dir string, log *slog.Logger) *positions {
+	return &positions{identities{dir: dir, log: log}, identities{dir: dir, log: log, kind: "prefixed"}}
+}
+
+// record takes the next line of the input, and returns what there is for the sink.
+func (p *positions) record(line jsonrecords.Record, bad *jsonrecords.Error, at source.Place) (r source.Record, ok bool) {
+	r = source.Record{JSON: string(line.Value), Place: at}
+	if line.Text != "" && line.Prefixed {
+		r.Position = p.prefixed.position(line.Text)
+	} else if line.Text != "" {
+		r.Position = p.plain.position(line.Text)
+	}
+	if bad != nil {
+		return source.Record{Err: bad.Err, Place: at}, true
+	}
+	return r, r.JSON != ""
+}
+
+// goOn makes the next line follow a bookmark. The zero value begins an input.
+func (p *positions) goOn(b bookmark) {
+	p.plain.goOn(b.lastPosition)
+	p.prefixed.goOn(b.Prefixed)
+}
+
+func (p *positions) flush() {
+	p.plain.flush()
+	p.prefixed.flush()
+}
+
+func (p *positions) close() {
+	p.plain.close()
+	p.prefixed.close()
+}
