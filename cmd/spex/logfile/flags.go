@@ -4,13 +4,13 @@ package logfile
 import (
 	"strings"
 	"time"
-	_ "time/tzdata" // not every machine has the zones
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/text/quantity"
 )
 
 // Help explains how logs are read, for the help of each command that reads them.
@@ -55,6 +55,8 @@ type Flags struct {
 	Meta   []string
 	// Data is like Meta, for the data of steps.
 	Data []string
+	// DecimalMark is point or comma, for the amounts that rules read. Empty leaves it to their column.
+	DecimalMark string
 }
 
 // Register adds the flags to a command.
@@ -141,6 +143,11 @@ func (f *Flags) Open(a *cli.App, path string) (*eventlog.Log, error) {
 	if opts.Data, err = namedColumns("--data", f.Data); err != nil {
 		return nil, err
 	}
+	if f.DecimalMark != "" {
+		if opts.DecimalMark, err = quantity.ParseMark(f.DecimalMark); err != nil {
+			return nil, cli.Usagef("--decimal-mark %q: %v", f.DecimalMark, err)
+		}
+	}
 	if opts.Lifecycle, err = eventlog.ParseLifecycle(f.lifecycle); err != nil {
 		return nil, cli.Usagef("--lifecycle: %v", err)
 	}
@@ -192,12 +199,8 @@ func (f *Flags) setTimes(opts *eventlog.Options) (err error) {
 	if f.timeZone == "" {
 		return nil
 	}
-	if offset, err := time.Parse("Z07:00", f.timeZone); err == nil {
-		opts.TimeZone = offset.Location()
-		return nil
-	}
-	if opts.TimeZone, err = time.LoadLocation(f.timeZone); err != nil || f.timeZone == "Local" {
-		return cli.Usagef("--time-zone %q is not known: give a name such as Europe/Berlin, or an offset such as +01:00", f.timeZone)
+	if opts.TimeZone, err = eventlog.ParseZone(f.timeZone); err != nil {
+		return cli.Usagef("--time-zone %v", err)
 	}
 	return nil
 }

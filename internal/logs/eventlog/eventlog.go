@@ -21,9 +21,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/text/quantity"
 	"github.com/spexio/spex/internal/text/textin"
 	"github.com/spexio/spex/internal/verdict/rules"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -150,7 +150,9 @@ type Options struct {
 	TimeFormat *TimeFormat
 	// TimeZone is the zone of timestamps that name none; nil is UTC.
 	TimeZone *time.Location
-	Meta     []Meta
+	// DecimalMark decides what amounts such as 2.000 mean; 0 leaves that to their column.
+	DecimalMark quantity.Mark
+	Meta        []Meta
 	// Data names the columns, or attributes of events, for Event.Data.
 	Data []Meta
 	// Lifecycle chooses events by their column or attribute DefaultLifecycle; empty means all.
@@ -200,10 +202,10 @@ type Log struct {
 	// period is nil unless the cases are selected by time.
 	period *period
 	used   bool
-	// types has those of the declared fields.
-	types    map[string]typesv1.DataType
-	notation notation
-	span     span
+	// fields has a reader for each declared field that is no text.
+	fields map[string]*FieldReader
+	values *Values
+	span   span
 }
 
 // source reads one format. run yields cases until yield returns false or there are no
@@ -319,8 +321,11 @@ func (l *Log) begin(line int, cols Columns, id, state string, t time.Time, befor
 // one value for each Options.Meta, or is nil. Empty values are left out.
 func (l *Log) meta(line int, values []string) (map[string]string, error) {
 	var out map[string]string
-	for i, v := range values {
-		if v == "" {
+	for i, text := range values {
+		v, err := l.read(l.opts.Meta[i].Name(), text, line)
+		if err != nil {
+			return nil, err
+		} else if v == "" {
 			continue
 		}
 		if out == nil {
@@ -328,7 +333,7 @@ func (l *Log) meta(line int, values []string) (map[string]string, error) {
 		}
 		out[l.opts.Meta[i].Name()] = v
 	}
-	if err := spec.CheckMeta(l.convert(out)); err != nil {
+	if err := spec.CheckMeta(out); err != nil {
 		return nil, l.fail(line, err, "the values cannot be kept with the instance", "")
 	}
 	return out, nil

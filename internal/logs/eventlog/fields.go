@@ -2,9 +2,7 @@ package eventlog
 
 import (
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -23,9 +21,11 @@ type Field struct {
 // Declare reads the fields from the columns with their names, as far as the log has them and the options name no others.
 // It also has their values written as rules read them. Call it before Cases.
 func (l *Log) Declare(fields []Field) {
-	l.types = map[string]typesv1.DataType{}
+	l.fields = map[string]*FieldReader{}
 	for _, f := range fields {
-		l.types[f.Name] = f.Type
+		if r := l.values.Field(f.Name, f.Type); !r.isText() {
+			l.fields[f.Name] = r
+		}
 		given := func(m Meta) bool { return m.Name() == f.Name }
 		if f.OfEvent && !slices.ContainsFunc(l.opts.Data, given) {
 			l.src.wantData(Meta{Key: f.Name, Column: f.Name})
@@ -113,64 +113,4 @@ func (s *tableSource) keepData(row []string, line int) error {
 	}
 	s.data.set(s.events.n, data)
 	return s.log.spend(dataBytes, line)
-}
-
-// notation is how a log writes its values.
-type notation struct {
-	// times has read nothing yet.
-	times timeColumn
-	// forms are those that the timestamps of a table allow. They may decide whether 02/03/2026 in another column is in March.
-	forms forms
-}
-
-// convert rewrites the values of declared fields as rules read them, and returns fields.
-func (l *Log) convert(fields map[string]string) map[string]string {
-	for name, text := range fields {
-		switch l.types[name] {
-		case typesv1.DataType_DATA_TYPE_TIME:
-			if cleanTime(text) == "" {
-				delete(fields, name)
-			} else if t, ok := l.notation.time(text); ok {
-				fields[name] = t.Format(time.RFC3339Nano)
-			}
-		case typesv1.DataType_DATA_TYPE_BOOL:
-			if b, err := strconv.ParseBool(text); err == nil { // workbooks have 1 and 0, PostgreSQL t and f
-				fields[name] = strconv.FormatBool(b)
-			}
-		case typesv1.DataType_DATA_TYPE_NUMBER:
-			if !l.notation.times.isBook || !strings.Contains(text, ".") {
-				continue
-			}
-			// A workbook stores 59.9 as 59.899999999999999, and shows 15 digits.
-			if f, err := strconv.ParseFloat(text, 64); err == nil {
-				fields[name] = strconv.FormatFloat(f, 'g', 15, 64)
-			}
-		}
-	}
-	return fields
-}
-
-// converted is convert for the data of an event.
-func (l *Log) converted(d rules.Data) rules.Data {
-	for name := range d.All() {
-		switch t := l.types[name]; {
-		case t == typesv1.DataType_DATA_TYPE_TIME, t == typesv1.DataType_DATA_TYPE_BOOL, t == typesv1.DataType_DATA_TYPE_NUMBER && l.notation.times.isBook:
-			return rules.DataOf(l.convert(d.Map()))
-		}
-	}
-	return d
-}
-
-// time reads a time that is written like the timestamps, or is certain by itself.
-func (n *notation) time(text string) (time.Time, bool) {
-	c := n.times
-	m, err := c.read(text, 1)
-	if both := c.can & n.forms; err == nil && both != 0 && both.single() {
-		return m.at(both, c.zone), true
-	}
-	if err == nil && (c.format != nil || c.isBook) && c.can.single() {
-		return m.at(c.can, c.zone), true
-	}
-	t, err := ParseTime(text, c.zone)
-	return t, err == nil
 }

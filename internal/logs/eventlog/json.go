@@ -48,6 +48,8 @@ type jsonTable struct {
 	cells   []string
 	// inContainer is set if some of the first records had a wrapper, and ownTime if a program wrote a field time.
 	inContainer, ownTime bool
+	// withNumbers has the columns in which a number had three decimals.
+	withNumbers map[int]bool
 }
 
 // gapReader fails if it reads more than maxJSONGap bytes before n is set to 0 again.
@@ -220,6 +222,7 @@ func (t *jsonTable) cellsOf(r jsonrecords.Record, cells []string) []string {
 		}
 		if cells[at] = value.Text(); value.Kind() == jsonrecords.Number {
 			cells[at] = sheetNumber(cells[at])
+			t.seeNumber(at, cells[at])
 		}
 	}
 	return cells

@@ -105,7 +105,10 @@ func (m moment) in(form forms, zone *time.Location) (sec int64, nsec uint32) {
 
 // number returns the time that a number means.
 func (m moment) number(form forms, zone *time.Location) (sec int64, nsec uint32) {
-	per := map[forms]uint64{seconds: 1, millis: 1e3, micros: 1e6, nanos: 1e9}[form]
+	per := uint64(1)
+	for unit := seconds; unit < form; unit <<= 1 {
+		per *= 1000
+	}
 	scale := uint64(1)
 	for range m.date >> 8 & 0xff {
 		scale *= 10

@@ -44,7 +44,7 @@ func New(r io.Reader, name string, opts Options) (*Log, error) {
 	}
 	opts.MoreCase = slices.DeleteFunc(slices.Clone(opts.MoreCase), func(name string) bool { return name == "" })
 	l := &Log{name: name, opts: opts, budget: newBudget(r)}
-	l.notation.times = timeColumn{format: opts.TimeFormat, zone: opts.TimeZone}
+	l.values = NewValues(Notation{opts.TimeFormat, opts.TimeZone, opts.DecimalMark})
 	l.takePeriod()
 	if err := l.open(r); err != nil {
 		return nil, errors.Join(err, l.Close())

@@ -210,7 +210,9 @@ func (s *tableSource) whole(c *tableCase, b *byCase, n int, form forms) (Case, e
 			out.Events[i].From = s.names.oldStateName(*s.from.at(at))
 		}
 		if len(s.dataAt) > 0 {
-			out.Events[i].Data = s.log.converted(*s.data.at(at))
+			if out.Events[i].Data, err = s.log.converted(*s.data.at(at), int(e.line)); err != nil {
+				return Case{}, err
+			}
 		}
 	}
 	return out, nil

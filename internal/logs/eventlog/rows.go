@@ -23,6 +23,9 @@ func (s *tableSource) add(r record) error {
 	if err != nil {
 		return err
 	}
+	if why == ByWhere {
+		s.seeFields(row, line, false)
+	}
 	if why != "" {
 		s.log.counts.pass(why, 1, line)
 		if why == ByWhere || why == NoCase || why == NoActivity {
@@ -164,6 +167,7 @@ func (s *tableSource) addEvent(row []string, line, n int, activity string) error
 	}
 	text := s.timestamp(row)
 	s.compareRivals(row, n, text)
+	s.seeFields(row, line, c.id != "")
 	at, err := s.times.read(text, line)
 	e := tableEvent{moment: at, line: uint32(line), of: uint32(n)}
 	if c.id == "" {

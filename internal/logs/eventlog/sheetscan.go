@@ -191,3 +191,19 @@ func showsDates(book *excelize.File, style int) bool {
 	// These are the built-in formats with a date, in ECMA-376.
 	return s.NumFmt >= 14 && s.NumFmt <= 17 || s.NumFmt == 22 || s.NumFmt >= 27 && s.NumFmt <= 36 || s.NumFmt >= 50 && s.NumFmt <= 58
 }
+
+// showsClock reports whether a style shows a number as hours, minutes or seconds, without a date.
+func showsClock(book *excelize.File, style int) bool {
+	s, err := book.GetStyle(style)
+	if err != nil || showsDates(book, style) {
+		return false
+	}
+	if s.CustomNumFmt != nil {
+		format := strings.ToLower(*s.CustomNumFmt)
+		return elapsed.MatchString(format) || strings.ContainsAny(literals.ReplaceAllString(format, ""), "hs")
+	}
+	return s.NumFmt >= 18 && s.NumFmt <= 21 || s.NumFmt >= 45 && s.NumFmt <= 47
+}
+
+// elapsed finds the hours, minutes or seconds of a format that do not begin again at 0.
+var elapsed = regexp.MustCompile(`\[(h+|m+|s+)\]`)

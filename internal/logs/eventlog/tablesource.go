@@ -65,6 +65,8 @@ type tableSource struct {
 	events pages[tableEvent]
 	// data has the data of each of events, if there are such columns.
 	data pages[rules.Data]
+	// fields are the columns whose values are rewritten for rules.
+	fields []fieldColumn
 	// from has the old state of each of events, as nameTable.oldState returns it, if there is such a column.
 	from pages[uint32]
 	// inOrder means that the file has the events of each case in order, in one direction or the other.
@@ -207,7 +209,7 @@ func (s *tableSource) readAll() error {
 
 // run reads the whole table. Then it yields the cases, and frees the memory of each.
 func (s *tableSource) run(yield func(Case) bool) error {
-	s.log.notation.times = s.times
+	s.findFields()
 	if err := s.readAll(); err != nil {
 		return err
 	}
@@ -219,7 +221,9 @@ func (s *tableSource) run(yield func(Case) bool) error {
 	if err := s.checkRivals(); err != nil {
 		return err
 	}
-	s.log.notation.forms = s.times.can
+	if err := s.settleFields(); err != nil {
+		return err
+	}
 	s.times.note(&s.log.notes)
 	read := 0
 	defer func() {

@@ -51,26 +51,9 @@ func (c *timeColumn) read(text string, line int) (moment, error) {
 		return moment{}, nil
 	}
 	text = c.written(text)
-	var m moment
-	var can forms
-	var trouble string
-	if c.format == nil || c.isBook {
-		m, can, trouble = scanTimeIn(text, c.zone)
-	}
-	if c.format != nil && can != excelDays {
-		var err error
-		if m, can, err = c.format.read(text, c.zone); err != nil {
-			return moment{}, err
-		}
-	}
-	switch {
-	case can == 0:
-		return moment{}, notATime(text, trouble) // a row of totals may stay without it
-	case c.since1904 && can == excelDays:
-		m.clock += 1462 * pow10(int(m.date>>8&0xff))
-	case c.isBook && can == dates:
-		// A certain date may stand among numbers. Others may not: a spreadsheet makes numbers of 2/3/2026 alone.
-		can |= excelDays
+	m, can, err := c.formsOf(text)
+	if err != nil {
+		return moment{}, err
 	}
 	if c.can == 0 {
 		c.can = allForms
@@ -99,6 +82,29 @@ func (c *timeColumn) read(text string, line int) (moment, error) {
 		}
 	}
 	return m, nil
+}
+
+// formsOf returns a timestamp with the forms that it allows in this column. It changes nothing.
+func (c *timeColumn) formsOf(text string) (m moment, can forms, err error) {
+	var trouble string
+	if c.format == nil || c.isBook {
+		m, can, trouble = scanTimeIn(text, c.zone)
+	}
+	if c.format != nil && can != excelDays {
+		if m, can, err = c.format.read(text, c.zone); err != nil {
+			return moment{}, 0, err
+		}
+	}
+	switch {
+	case can == 0:
+		return moment{}, 0, notATime(text, trouble) // a row of totals may stay without it
+	case c.since1904 && can == excelDays:
+		m.clock += 1462 * pow10(int(m.date>>8&0xff))
+	case c.isBook && can == dates:
+		// A certain date may stand among numbers. Others may not: a spreadsheet makes numbers of 2/3/2026 alone.
+		can |= excelDays
+	}
+	return m, can, nil
 }
 
 // written returns a number with all of its digits, also if the last ones are not known. Other texts stay as they are.

@@ -225,7 +225,10 @@ func (x *xesEvents) add(e xesEvent) (err error) {
 		if err != nil {
 			return err
 		}
-		e.data, x.dataSpent = x.log.converted(data), x.dataSpent+int64(len(data))
+		x.dataSpent += int64(len(data))
+		if e.data, err = x.log.converted(data, int(e.line)); err != nil {
+			return err
+		}
 	}
 	x.events.add(e)
 	return nil

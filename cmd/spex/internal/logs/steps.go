@@ -47,6 +47,7 @@ func (f *stepFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.Lookup("state").Usage = "`column` of the state after the step (default: the specification decides)"
 	fs.StringArrayVar(&f.log.Meta, "meta", nil, "`column` kept as metadata of the instance, or key=column; repeatable")
+	fs.StringVar(&f.log.DecimalMark, "decimal-mark", "", "`mark` in the amounts that rules read: point for 1,234.50, or comma for 1.234,50 (default: found from the whole column)")
 	fs.StringArrayVar(&f.log.Data, "data", nil, "`column` kept as data of each step, or field=column; repeatable (default: the fields that the specification declares)")
 	fs.StringVar(&f.until, "until", "", "`time` until which the log is complete, for deadlines (default: that of its latest event)")
 	fs.BoolVar(&f.actions, "actions-only", false, "the log has no states: the specification says where each activity leads")
