@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
@@ -43,6 +44,7 @@ const (
 // An Expr is a compiled expression. It may be used concurrently.
 type Expr struct {
 	source  string
+	tree    *ast.AST
 	program cel.Program
 	// needs has the fields that it reads without asking for them with has.
 	needs []*field
@@ -78,11 +80,11 @@ func IsMissing(err error) bool {
 }
 
 var environment = sync.OnceValues(func() (*cel.Env, error) {
-	return cel.NewEnv(
+	return cel.NewEnv(append(mixedNumbers(),
 		cel.Variable(variable, cel.MapType(cel.StringType, cel.DynType)),
 		cel.OptionalTypes(), ext.Strings(), cel.CrossTypeNumericComparisons(true), cel.DefaultUTCTimeZone(true),
 		cel.ParserExpressionSizeLimit(MaxBytes),
-		cel.ASTValidators(cel.ValidateDurationLiterals(), cel.ValidateTimestampLiterals(), cel.ValidateRegexLiterals()))
+		cel.ASTValidators(cel.ValidateDurationLiterals(), cel.ValidateTimestampLiterals(), cel.ValidateRegexLiterals()))...)
 })
 
 // Compile checks an expression. What is wrong with it is a *CompileError.
@@ -98,11 +100,14 @@ func Compile(source string, want Result) (*Expr, error) {
 	if err := checkType(checked.OutputType(), want); err != nil {
 		return nil, err
 	}
-	x := &Expr{source: source}
-	if x.program, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize)); err != nil {
+	x := &Expr{source: source, tree: checked.NativeRep()}
+	if root := x.tree.Expr(); want == Condition && root.Kind() == ast.CallKind && arithmetic[root.AsCall().FunctionName()] != nil {
+		return nil, &CompileError{"the value is a calculation, and must be true or false", "compare it with something"}
+	}
+	if x.program, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(exactly)); err != nil {
 		return nil, &CompileError{Problem: err.Error()}
 	}
-	x.prepare(checked.NativeRep().Expr(), want)
+	x.prepare(x.tree.Expr(), want)
 	return x, nil
 }
 
@@ -153,17 +158,26 @@ func (x *Expr) String() string { return x.source }
 
 // Text evaluates a Text. A number that comes straight from a field keeps the digits with which it is written.
 func (x *Expr) Text(r *Record) (string, error) {
+	text, _, err := x.Value(r)
+	return text, err
+}
+
+// Value is Text, and also reports whether the value is a number.
+func (x *Expr) Value(r *Record) (text string, isNumber bool, err error) {
 	switch {
 	case x.constant != nil:
-		return *x.constant, nil
+		return *x.constant, false, nil
 	case x.field != nil:
-		return x.field.text(r.JSON.Get(x.field.path))
+		v := r.JSON.Get(x.field.path)
+		text, err = x.field.text(v)
+		return text, v.Kind() == jsonrecords.Number, err
 	}
 	v, err := x.interpret(r)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
-	return textOf(v)
+	text, err = textOf(v)
+	return text, v.Type() == types.DoubleType || v.Type() == types.IntType || v.Type() == types.UintType, err
 }
 
 // Texts evaluates Texts. It leaves out the elements that are null.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"cel.dev/cel-go/common/types"
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/testkit/long"
@@ -48,7 +49,7 @@ func TestValues(t *testing.T) {
 			`e.nil + "x"`: "missing: e.nil is missing or null", `e.?none`: "missing: the value is null",
 			`{1: "new"}[e.n]`: "error: no such key: 2", `has(e.none) ? e.none : 1 / (e.n - 2)`: "error: division by zero",
 			`e.o`:                   "error: e.o is an object, and must be a text or a number",
-			`e.ok ? e.huge : e.big`: "error: the number 1.2345678901234568e+29 is not exact: name its field alone, or calculate with whole numbers of 64 bits",
+			`e.ok ? e.huge : e.big`: "123456789012345678901234567890",
 		},
 		Condition: {
 			`e.big == 9007199254740993`: "true", `e.big == 9007199254740992`: "false", `e.id > 9223372036854775807`: "true",
@@ -126,7 +127,7 @@ func TestDirectAnswersAreThoseOfTheInterpreter(t *testing.T) {
 			if got, want := fmt.Sprint(condition.Holds(r)), fmt.Sprint(slowCondition.Holds(r)); got != want {
 				t.Fatalf("%s on %s: %s, but the interpreter has %s", condition, r.JSON, got, want)
 			}
-			if _, fraction := decode(r.JSON.Get(field.field.path)).(float64); fraction || r.JSON.Get(field.field.path) == "-0" {
+			if _, fraction := r.decode(r.JSON.Get(field.field.path)).(types.Double); fraction || r.JSON.Get(field.field.path) == "-0" {
 				continue // only a field keeps its spelling
 			}
 			got, gotErr := field.Text(r)

@@ -1,8 +1,8 @@
 package expr
 
 import (
+	"errors"
 	"fmt"
-	"math"
 	"strconv"
 	"time"
 
@@ -17,19 +17,28 @@ import (
 // expression needs the interpreter. It is not for concurrent use.
 type Record struct {
 	// JSON must be resolved: no object has equal keys.
-	JSON    jsonrecords.Value
-	decoded any
+	JSON jsonrecords.Value
+	// Floating calculates in binary floating point, as releases up to 5a22e39 did. It shows what those have sent.
+	Floating bool
+	// Remainder is set by a division of whole numbers that drops one, to a text such as "1999 / 100 gives 19".
+	Remainder string
+	decoded   any
 }
+
+// itself is the name under which a call finds its Record. No expression can have it.
+const itself = "@record"
 
 type activation Record
 
 // ResolveName implements cel.Activation.
 func (a *activation) ResolveName(name string) (any, bool) {
-	if name != variable {
+	if name == itself {
+		return (*Record)(a), true
+	} else if name != variable {
 		return nil, false
 	}
 	if a.decoded == nil {
-		a.decoded = decode(a.JSON)
+		a.decoded = (*Record)(a).decode(a.JSON)
 	}
 	return a.decoded, true
 }
@@ -37,8 +46,8 @@ func (a *activation) ResolveName(name string) (any, bool) {
 // Parent implements cel.Activation.
 func (a *activation) Parent() cel.Activation { return nil }
 
-// decode keeps whole numbers of up to 64 bits exact.
-func decode(v jsonrecords.Value) any {
+// decode keeps numbers exact.
+func (r *Record) decode(v jsonrecords.Value) any {
 	switch v.Kind() {
 	case jsonrecords.Bool:
 		return v == "true"
@@ -51,26 +60,26 @@ func decode(v jsonrecords.Value) any {
 		if n, err := strconv.ParseUint(string(v), 10, 64); err == nil {
 			return n
 		}
-		f, _ := strconv.ParseFloat(string(v), 64) // infinite if out of range
-		return f
+		number := parseNumber(string(v))
+		if long, ok := number.(longNumber); ok && r.Floating {
+			return long.Double
+		}
+		return number
 	case jsonrecords.Array:
 		list := []any{}
 		for _, element := range v.All() {
-			list = append(list, decode(element))
+			list = append(list, r.decode(element))
 		}
 		return list
 	case jsonrecords.Object:
 		object := map[string]any{}
 		for key, value := range v.All() {
-			object[key] = decode(value)
+			object[key] = r.decode(value)
 		}
 		return object
 	}
 	return types.NullValue
 }
-
-// maxExact is where a double can no longer tell whole numbers apart.
-const maxExact = 1 << 53
 
 // textOf writes a value as the data of a step has it.
 func textOf(v ref.Val) (string, error) {
@@ -85,11 +94,11 @@ func textOf(v ref.Val) (string, error) {
 		return strconv.FormatInt(int64(v), 10), nil
 	case types.Uint:
 		return strconv.FormatUint(uint64(v), 10), nil
-	case types.Double:
-		if f := float64(v); math.IsNaN(f) || math.Abs(f) >= maxExact {
-			return "", fmt.Errorf("the number %g is not exact: name its field alone, or calculate with whole numbers of 64 bits", f)
+	case types.Double, longNumber:
+		if text, ok := decimalOf(v); ok {
+			return text, nil
 		}
-		return strconv.FormatFloat(float64(v), 'f', -1, 64), nil
+		return "", errors.New("the number is too large, or comes from a division by zero")
 	case types.Timestamp:
 		return v.UTC().Format(time.RFC3339Nano), nil
 	case types.Duration:

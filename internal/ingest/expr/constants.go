@@ -1,0 +1,92 @@
+package expr
+
+import (
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/parser"
+)
+
+// Results returns the constant texts that the expression may have as its value: itself, the branches of a choice, the values
+// of a table of codes, and a default.
+func (x *Expr) Results() []string { return resultsOf(x.tree.Expr()) }
+
+func resultsOf(e ast.Expr) (texts []string) {
+	if text, ok := literalOf(e).(types.String); ok {
+		return []string{string(text)}
+	}
+	if e.Kind() != ast.CallKind {
+		return nil
+	}
+	var branches []ast.Expr
+	switch call := e.AsCall(); call.FunctionName() {
+	case operators.Conditional:
+		branches = call.Args()[1:]
+	case "orValue":
+		branches = []ast.Expr{call.Target(), call.Args()[0]}
+	case operators.Index, operators.OptIndex:
+		switch table := call.Args()[0]; table.Kind() {
+		case ast.ListKind:
+			branches = table.AsList().Elements()
+		case ast.MapKind:
+			for _, entry := range table.AsMap().Entries() {
+				branches = append(branches, entry.AsMapEntry().Value())
+			}
+		}
+	}
+	for _, branch := range branches {
+		texts = append(texts, resultsOf(branch)...)
+	}
+	return texts
+}
+
+// A Comparison is a constant text that a condition compares something with.
+type Comparison struct {
+	Text string
+	// Excludes means that the condition asks for any other text.
+	Excludes bool
+}
+
+// ComparisonsWith returns the constant texts that a condition compares with another expression, by ==, != or in.
+func (x *Expr) ComparisonsWith(other *Expr) (found []Comparison) {
+	subject := other.spelling(other.tree.Expr())
+	var visit func(e ast.Expr, negated bool)
+	visit = func(e ast.Expr, negated bool) {
+		if e.Kind() != ast.CallKind {
+			return
+		}
+		args := e.AsCall().Args()
+		switch operator := e.AsCall().FunctionName(); operator {
+		case operators.LogicalNot, operators.LogicalAnd, operators.LogicalOr, operators.Conditional:
+			for _, arg := range args {
+				visit(arg, negated != (operator == operators.LogicalNot))
+			}
+		case operators.Equals, operators.NotEquals, operators.In:
+			for i, arg := range args {
+				if subject == "" || x.spelling(arg) != subject {
+					continue
+				}
+				constants := args[1-i : 2-i]
+				if constants[0].Kind() == ast.ListKind {
+					constants = constants[0].AsList().Elements()
+				}
+				for _, c := range constants {
+					if text, ok := literalOf(c).(types.String); ok {
+						found = append(found, Comparison{string(text), negated != (operator == operators.NotEquals)})
+					}
+				}
+			}
+		}
+	}
+	visit(x.tree.Expr(), false)
+	return found
+}
+
+// spelling writes a part of the expression so that equal parts have equal texts. It is empty for one with a macro.
+func (x *Expr) spelling(e ast.Expr) string {
+	if f := fieldOf(e); f != nil {
+		return nameOf(f.keys)
+	}
+	text, _ := parser.Unparse(e, x.tree.SourceInfo())
+	return text
+}
