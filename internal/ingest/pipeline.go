@@ -46,6 +46,8 @@ type Options struct {
 	Namespace string
 	// Look, in the place of Cluster, gets each step, and the source confirms nothing. Its error ends the run.
 	Look func(source.Place, *spexv1.TransitionRequest) error
+	// Specifications stand for those of a cluster, with Look.
+	Specifications []*typesv1.Specification
 }
 
 // A Pipeline is one run of a mapping. Counts and Ready may be called concurrently with Run.
@@ -53,6 +55,7 @@ type Pipeline struct {
 	Options
 	source source.Source
 	queue  *queue
+	specs  specs
 	// clusterID is known before the source begins to read.
 	clusterID string
 	// recognised is when the cluster last had that id.
@@ -88,6 +91,10 @@ func New(o Options) (*Pipeline, error) {
 	p := &Pipeline{
 		Options: o, queue: newQueue(), mapper: o.Mapping.NewMapper(), badLog: rate.NewLimiter(rate.Every(badEvery), badBurst),
 		counts: Counts{Conformance: map[string]int64{}}, said: map[typesv1.Reason]time.Time{}, warned: map[string]bool{},
+	}
+	p.specs = specs{cluster: o.Cluster, mapping: o.Mapping, log: o.Log, declare: p.declare, known: map[string]*typesv1.Specification{}, said: map[string]bool{}}
+	for _, def := range o.Specifications {
+		p.specs.use(def.GetName(), def)
 	}
 	options := source.Options{ReadOnly: o.Look != nil, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
 	if !options.ReadOnly {
@@ -170,6 +177,12 @@ func (p *Pipeline) run(ctx context.Context) error {
 
 var errGaveUp = errors.New("the run has stopped")
 
+func (p *Pipeline) declare(name string, def *typesv1.Specification) []string {
+	p.mapMu.Lock()
+	defer p.mapMu.Unlock()
+	return p.mapper.Declare(name, def)
+}
+
 // sink is the Pipeline as its source sees it.
 type sink struct{ *Pipeline }
 
@@ -178,9 +191,13 @@ func (p sink) Put(ctx context.Context, r source.Record) error {
 	if err := p.wait(ctx, p.queue.hasRoom); err != nil {
 		return err
 	}
+	p.specs.refresh(ctx)
 	p.mapMu.Lock()
 	defer p.mapMu.Unlock()
 	steps, err := p.mapper.Map(&r)
+	for _, warning := range p.mapper.TakeWarnings() {
+		p.Log.Warn(warning, "place", mapping.PlaceOf(&r))
+	}
 	p.countRecord(len(steps), err)
 	if ids := p.mapper.Missed(&r); len(ids) > 0 {
 		p.skipped.add(r.Position, ids...)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -49,11 +50,8 @@ func (p *Pipeline) awaitCluster(ctx context.Context) error {
 func (p *Pipeline) checkCluster(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
-	for _, name := range p.Mapping.Specs() {
-		// A token may have the right to write, but not to read.
-		if _, _, err := p.Cluster.GetSpecification(ctx, name, 0); err != nil && !errors.Is(err, client.ErrPermissionDenied) {
-			return err
-		}
+	if err := p.specs.fetch(ctx); err != nil {
+		return err
 	}
 	v, err := p.Cluster.Version(ctx)
 	p.clusterID = v.GetClusterId()
@@ -119,6 +117,8 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 		case errors.Is(err, client.ErrOutcomeUnknown): // the id has become too old; the position still protects the step
 			it.step.RequestId = ""
 			open, wait = append(open, it), err
+		case errors.Is(err, client.ErrRequestIDReused) && p.Mapping.Revert(it.step, &source.Record{JSON: it.json, EventID: it.eventID}):
+			open = append(open, it)
 		case !slices.ContainsFunc(refusals, func(reason error) bool { return errors.Is(err, reason) }):
 			open, wait = append(open, it), err
 		default:

@@ -90,7 +90,7 @@ func (p *Mapper) Missed(r *source.Record) (ids []string) {
 		if err == nil && (!holds || p.err == nil) {
 			continue
 		}
-		if id, noID := s.id.Text(&p.record); noID == nil && spec.CheckIdentifier("", id) == nil {
+		if id, noID := p.nameOf(s.id); noID == nil && spec.CheckIdentifier("", id) == nil {
 			ids = append(ids, id)
 		} else if p.err != nil && !expr.IsMissing(err) {
 			ids = append(ids, "")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -31,11 +30,12 @@ type Mapper struct {
 	// stream is that of the last record, and source its name in a position.
 	stream, source string
 	usage
+	reading
 }
 
 // NewMapper returns a Mapper that has seen no record.
 func (m *Mapping) NewMapper() *Mapper {
-	return &Mapper{m: m, nested: m.nestedPaths(), usage: usage{matched: make([]bool, len(m.Steps)), lacks: make([]error, len(m.Steps)), valued: map[*expression]bool{}}}
+	return &Mapper{m: m, reading: newReading(m.notation), nested: m.nestedPaths(), usage: usage{matched: make([]bool, len(m.Steps)), lacks: make([]error, len(m.Steps)), valued: map[*expression]bool{}}}
 }
 
 // SourceOf returns the name that a stream has in positions.
@@ -52,7 +52,7 @@ func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
 	if r.Kind == source.Delete && p.m.OnDelete.Skip || r.Kind == source.Snapshot && p.m.Unknown == Skip {
 		return nil, nil
 	}
-	p.record, p.steps, p.err = expr.Record{JSON: jsonrecords.Value(r.JSON)}, p.steps[:0], nil
+	p.record, p.steps, p.err = expr.Record{JSON: jsonrecords.Value(r.JSON), Floating: p.verbatim}, p.steps[:0], nil
 	if r.Kind == source.Delete {
 		// The expressions name e.after.
 		p.record.JSON = p.record.JSON.With("after", cmp.Or(p.record.JSON.Get(before), "null"))
@@ -138,19 +138,6 @@ func (p *Mapper) change(step *spexv1.TransitionRequest, s *Step) {
 	case Hold:
 		step.After = append(step.After, spec.Initialisation)
 	}
-}
-
-func (p *Mapper) eventTime(s *Step, r *source.Record) time.Time {
-	if s.time == nil || r.Kind != source.Change { // the time in a row is that of its last change
-		return r.Time
-	}
-	text := p.required(s.time)
-	if p.err != nil {
-		return time.Time{}
-	}
-	at, err := parseTime(text)
-	p.check(s.time, err)
-	return at
 }
 
 // identify gives a step what makes it count once.

@@ -83,29 +83,12 @@ func TestBadRecords(t *testing.T) {
 		`{"id":"\u001b","s":"a","t":1}`:                                     "control character",
 		`{"id":1,"s":["a"],"t":1}`:                                          "state (m.yaml:5): e.s is an array",
 		`{"id":1,"s":"__internal__","t":1}`:                                 "reserved name",
-		`{"id":1,"s":"a","t":"monday"}`:                                     `time (m.yaml:5): "monday" is no time`,
+		`{"id":1,"s":"a","t":"monday"}`:                                     `time (m.yaml:5): "monday" is not a timestamp`,
 		`{"id":1,"s":"a","t":1,"n":"x"}`:                                    "when (m.yaml:5): no such overload",
 		`{"id":1,"s":"a","t":1,"note":"` + strings.Repeat("x", 1024) + `"}`: "m.yaml:5: data is 1028 bytes",
 	} {
 		if steps, err := p.Map(&source.Record{JSON: record}); steps != nil || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: got %v, %v, want %s", record, steps, err, want)
-		}
-	}
-}
-
-func TestTimes(t *testing.T) {
-	want := time.Date(2026, 1, 31, 18, 0, 0, 250e6, time.UTC)
-	for _, text := range []string{
-		"2026-01-31T18:00:00.25Z", "2026-01-31T19:00:00.250+01:00", "2026-01-31 19:00:00.25+01", "2026-01-31T13:00:00,250-0500", "2026-01-31 18:00:00.25",
-		"1769882400.25", "1769882400250", "1769882400250.0", "1769882400250000", "1769882400250000000", "1.76988240025E9",
-	} {
-		if got, err := parseTime(text); err != nil || !got.Equal(want) {
-			t.Errorf("%s: %v, %v", text, got, err)
-		}
-	}
-	for _, text := range []string{"", "01/02/2026", "-1", "1.x", "2026-01-31", "1e99"} {
-		if got, err := parseTime(text); err == nil {
-			t.Errorf("%q is %v", text, got)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/ingest/expr"
+	"github.com/spexio/spex/internal/logs/eventlog"
 )
 
 // MaxSteps bounds the steps of a mapping: their number is the last byte of a position.
@@ -23,7 +24,9 @@ type Mapping struct {
 	// StopOnBadRecord ends a run at the first record that cannot be mapped or that Spex refuses.
 	StopOnBadRecord bool
 
-	sourceAt Place
+	// notation is what the mapping says about times and amounts.
+	notation             eventlog.Notation
+	sourceAt, onDeleteAt Place
 }
 
 // Unknown is what becomes of a step whose instance Spex does not know.
@@ -59,6 +62,8 @@ type expression struct {
 	// key is that of the step, or with a name that of the map that has the name.
 	key, name string
 	place     Place
+	// step is set for the expressions that are one text.
+	step *Step
 }
 
 // label returns the key for a message: "id", "data.amount".
@@ -88,4 +93,9 @@ func (m *Mapping) Specs() (names []string) {
 		}
 	}
 	return names
+}
+
+// HasFields reports whether a step has data or meta.
+func (m *Mapping) HasFields() bool {
+	return slices.ContainsFunc(m.Steps, func(s *Step) bool { return len(s.data)+len(s.meta) > 0 })
 }

@@ -11,6 +11,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/spexio/spex/internal/ingest/expr"
+	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/text/quantity"
 	"github.com/spexio/spex/internal/text/textin"
 	"github.com/spexio/spex/spec"
 )
@@ -19,7 +21,7 @@ import (
 const MaxBytes = 1 << 20
 
 var (
-	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record"}
+	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark"}
 	stepKeys    = []string{"spec", "when", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta"}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
@@ -84,10 +86,17 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 			word, err = p.oneOf("unknown", value, string(Adopt), string(Skip), string(Hold))
 			m.Unknown = Unknown(word)
 		case "on_delete":
+			m.onDeleteAt = p.place(key)
 			m.OnDelete, err = p.onDelete(value)
 		case "on_bad_record":
 			word, err = p.oneOf("on_bad_record", value, "skip", "stop")
 			m.StopOnBadRecord = word == "stop"
+		case "time_zone":
+			m.notation.TimeZone, err = setting(p, key.Value, value, eventlog.ParseZone)
+		case "time_format":
+			m.notation.TimeFormat, err = setting(p, key.Value, value, eventlog.ParseTimeFormat)
+		case "decimal_mark":
+			m.notation.DecimalMark, err = setting(p, key.Value, value, quantity.ParseMark)
 		}
 		return err
 	})
@@ -102,6 +111,18 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 		return nil, p.fail(root, "steps is missing", stepsExample)
 	}
 	return m, nil
+}
+
+// setting reads a text by the function that also reads it as a flag.
+func setting[T any](p parser, what string, n *yaml.Node, parse func(string) (T, error)) (v T, err error) {
+	text, err := p.text(what, n)
+	if err != nil {
+		return v, err
+	}
+	if v, err = parse(text); err != nil {
+		return v, p.fail(n, what+": "+err.Error(), "")
+	}
+	return v, nil
 }
 
 const stepsExample = "for example, steps: [{spec: job, id: e.id, state: e.status}]"
@@ -173,7 +194,9 @@ func (p parser) step(n *yaml.Node) (*Step, error) {
 		case "meta":
 			s.meta, err = p.expressions(k, value, spec.MaxMetaKeys)
 		default:
-			*texts[k], err = p.expression(k, "", value, expr.Text)
+			if *texts[k], err = p.expression(k, "", value, expr.Text); err == nil {
+				(*texts[k]).step = s
+			}
 		}
 		return err
 	})

@@ -3,17 +3,21 @@ package mapping
 import (
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/ingest/expr"
+	"github.com/spexio/spex/internal/ingest/source"
 )
 
 var errEmpty = errors.New("the value is empty")
 
-// check keeps the first failure of a record.
+// check keeps the first failure of a record. It follows each evaluation that may have given a value.
 func (p *Mapper) check(x *expression, err error) {
+	if dropped := p.record.Remainder; dropped != "" {
+		p.warn(x, "%s, since whole numbers divide without their remainder: for the exact result, write a decimal, as in e.cents / 100.0 or "+
+			"double(e.sum) / e.count; to drop the remainder, put int(...) around that", dropped)
+		p.record.Remainder = ""
+	}
 	if err != nil && p.err == nil {
 		p.err = fmt.Errorf("%s (%s): %w", x.label(), x.place, err)
 	}
@@ -26,6 +30,7 @@ func (p *Mapper) holds(x *expression, otherwise bool) (_ bool, lacks error) {
 	}
 	holds, err := x.Holds(&p.record)
 	if expr.IsMissing(err) {
+		p.record.Remainder = ""
 		return false, err
 	}
 	p.check(x, err)
@@ -43,16 +48,27 @@ func (p *Mapper) name(x *expression, valid func(field, v string) error) string {
 	if x == nil {
 		return ""
 	}
-	text := p.required(x)
+	text, err := p.nameOf(x)
+	p.check(x, err)
 	p.check(x, valid("the value", text))
 	return text
 }
 
+// nameOf is name without any check.
+func (p *Mapper) nameOf(x *expression) (string, error) {
+	text, isNumber, err := x.Value(&p.record)
+	if isNumber {
+		text = p.plain(x, text)
+	}
+	return text, err
+}
+
+// optional evaluates a name that a record need not have.
 func (p *Mapper) optional(x *expression) (text string, ok bool) {
 	if x == nil {
 		return "", false
 	}
-	text, err := x.Text(&p.record)
+	text, err := p.nameOf(x)
 	return text, p.present(x, err)
 }
 
@@ -61,6 +77,7 @@ func (p *Mapper) present(x *expression, err error) bool {
 	if !expr.IsMissing(err) {
 		p.check(x, err)
 	}
+	p.record.Remainder = ""
 	p.noteValue(x, err == nil)
 	return err == nil
 }
@@ -72,7 +89,11 @@ func (p *Mapper) fields(list []*expression, valid func(map[string]string) error)
 	}
 	fields := make(map[string]string, len(list))
 	for _, x := range list {
-		if text, ok := p.optional(x); ok {
+		text, isNumber, err := x.Value(&p.record)
+		if !p.present(x, err) {
+			continue
+		}
+		if text, ok := p.field(x, text, isNumber); ok {
 			fields[x.name] = text
 		}
 	}
@@ -82,42 +103,20 @@ func (p *Mapper) fields(list []*expression, valid func(map[string]string) error)
 	return fields
 }
 
-// timeLayouts are RFC 3339 and what databases make of it. Each also takes fractions of a second.
-var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05"}
-
-// parseTime reads a time, in UTC unless it has an offset, or a number of seconds, milliseconds, microseconds or
-// nanoseconds since 1970. The size of the number tells the unit, for all times from 1973 on.
-func parseTime(text string) (time.Time, error) {
-	number := text
-	if strings.ContainsAny(text, "eE") { // as Java writes seconds
-		if f, err := strconv.ParseFloat(text, 64); err == nil {
-			number = strconv.FormatFloat(f, 'f', -1, 64)
-		}
+// eventTime returns when a record happened, or zero if neither it nor its source knows.
+func (p *Mapper) eventTime(s *Step, r *source.Record) time.Time {
+	if s.time == nil || r.Kind != source.Change || p.verbatim { // the time in a row is that of its last change
+		return r.Time
 	}
-	whole, fraction, _ := strings.Cut(number, ".")
-	if strings.Trim(whole, digits) == "" && strings.Trim(fraction, digits) == "" {
-		n, err := strconv.ParseUint(whole, 10, 63)
-		if err != nil {
-			return time.Time{}, noTime(text)
-		}
-		unit := time.Second
-		for limit := uint64(1e11); unit > 1 && n >= limit; limit *= 1000 {
-			unit /= 1000
-		}
-		billionths, _ := strconv.ParseInt((fraction + "000000000")[:9], 10, 64)
-		perSecond := uint64(time.Second / unit)
-		return time.Unix(int64(n/perSecond), int64(n%perSecond)*int64(unit)+billionths/int64(perSecond)), nil
+	text := p.required(s.time)
+	if p.err != nil {
+		return time.Time{}
 	}
-	for _, layout := range timeLayouts {
-		if at, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
-			return at, nil
-		}
+	at, err := p.values.EventTime(text)
+	if err != nil {
+		p.check(s.time, errors.New(asKeys.Replace(err.Error())))
+	} else if at.IsZero() {
+		return r.Time
 	}
-	return time.Time{}, noTime(text)
-}
-
-const digits = "0123456789"
-
-func noTime(text string) error {
-	return fmt.Errorf("%.40q is no time: give one like 2026-01-31T18:00:00Z, or a number since 1970", text)
+	return at
 }

@@ -62,6 +62,7 @@ func target(n *yaml.Node) *yaml.Node {
 var otherWords = map[string]string{
 	"rules": "steps", "if": "when", "where": "when", "filter": "when", "status": "state", "to": "state", "to_state": "state",
 	"from_state": "from", "timestamp": "time", "event_time": "time", "case": "id", "key": "id", "activity": "action", "path": "file",
+	"zone": "time_zone", "tz": "time_zone", "decimal": "decimal_mark", "locale": "decimal_mark",
 }
 
 // entries visits the keys and values of a map. It refuses a key that is there twice or, unless known is nil, not known.

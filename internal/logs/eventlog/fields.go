@@ -23,7 +23,7 @@ type Field struct {
 func (l *Log) Declare(fields []Field) {
 	l.fields = map[string]*FieldReader{}
 	for _, f := range fields {
-		if r := l.values.Field(f.Name, f.Type); !r.isText() {
+		if r := l.values.Field(f.Name, f.Type); !r.IsText() {
 			l.fields[f.Name] = r
 		}
 		given := func(m Meta) bool { return m.Name() == f.Name }

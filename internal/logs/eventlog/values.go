@@ -77,7 +77,7 @@ func (v *Values) Field(name string, kind typesv1.DataType) *FieldReader {
 // as a number, whose mark is a point whatever people write. A value that cannot be read gets a note, and is returned in a form
 // that leaves its rules unchecked. That holds too if it is an ambiguous amount, which is the only error.
 func (r *FieldReader) Read(text string, isNumber bool) (string, error) {
-	if r.isText() {
+	if r.IsText() {
 		if isNumber {
 			return PlainNumber(text), nil
 		}
@@ -101,7 +101,8 @@ func (r *FieldReader) Read(text string, isNumber bool) (string, error) {
 	return strconv.FormatBool(b), nil
 }
 
-func (r *FieldReader) isText() bool {
+// IsText reports whether the field is a text, which may be empty.
+func (r *FieldReader) IsText() bool {
 	return r.kind == typesv1.DataType_DATA_TYPE_TEXT || r.kind == typesv1.DataType_DATA_TYPE_UNSPECIFIED
 }
 

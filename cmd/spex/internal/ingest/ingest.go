@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,11 +24,14 @@ import (
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/text/wording"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/server/metrics"
 )
 
 type ingestOptions struct {
 	dryRun        bool
+	specs         []string
 	gates         view.Gates
 	metricsListen string
 	log           inputs.LogOptions
@@ -63,6 +67,7 @@ if every step that was read is stored. docs/ingest.md describes mappings.`,
 		RunE: func(c *cobra.Command, args []string) error { return runIngest(c.Context(), a, args[0], o) },
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no server, and confirm nothing to the source")
+	cmd.Flags().StringArrayVar(&o.specs, "spec", nil, "with --dry-run: compare the mapping with the specification in this `file`, and convert values to its types; repeatable")
 	o.gates.Flags(cmd)
 	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
 	o.log.Flags(cmd)
@@ -106,6 +111,9 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 	if o.dryRun && o.gates.Any() {
 		return cli.Usagef("--dry-run judges nothing: leave out --fail-on-deviation and --fail-on-unchecked")
 	}
+	if !o.dryRun && len(o.specs) > 0 {
+		return cli.Usagef("--spec is for --dry-run: any other run gets the specifications from Spex")
+	}
 	m, err := ReadMapping(a, path)
 	if err != nil {
 		return err
@@ -116,6 +124,9 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 	}
 	if o.dryRun {
 		options.Look = stepPrinter(a)
+		if options.Specifications, err = readSpecs(a, m, o.specs); err != nil {
+			return err
+		}
 		counts, err := RunPipeline(ctx, a, options, o.metricsListen, !a.StdoutTTY)
 		if err == nil {
 			a.Notef("%s; nothing was sent", DescribeRecords(counts))
@@ -145,6 +156,22 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		}
 		return cmp.Or(summary.check(o.gates), standing.Check(o.gates, before.Since()))
 	})
+}
+
+// readSpecs reads the files of --spec.
+func readSpecs(a *cli.App, m *mapping.Mapping, files []string) (defs []*typesv1.Specification, err error) {
+	specs, err := inputs.ParseSpecs(a, files)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range specs {
+		def := s.Proto()
+		if !slices.Contains(m.Specs(), def.GetName()) {
+			return nil, cli.Usagef("--spec: no step of the mapping has the specification %q: they have %s", def.GetName(), wording.List(m.Specs(), "and"))
+		}
+		defs = append(defs, def)
+	}
+	return defs, nil
 }
 
 // check fails a gate for what never reached the cluster, and so is in no list.

@@ -1,0 +1,105 @@
+package mapping
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spexio/spex/internal/logs/eventlog"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// reading is how a Mapper reads values: with the reader of event logs, so that a record gets the same verdict by both ways.
+type reading struct {
+	values *eventlog.Values
+	// fields has a reader for each expression of data and meta whose field the specification declares.
+	fields map[*expression]*eventlog.FieldReader
+	// columns has the same readers by what they read. Steps share them, and they outlive a change of the specification.
+	columns map[column]*eventlog.FieldReader
+	// declared has the names in each specification that is known.
+	declared map[string]*declared
+	// verbatim leaves values as the releases up to 5a22e39 sent them.
+	verbatim bool
+	warnings []string
+	warned   map[warning]bool
+}
+
+type column struct {
+	source string
+	kind   typesv1.DataType
+}
+
+// warning is a kind of warning about an expression.
+type warning struct {
+	about  string
+	format string
+}
+
+func newReading(n eventlog.Notation) reading {
+	return reading{
+		values: eventlog.NewValues(n), fields: map[*expression]*eventlog.FieldReader{}, columns: map[column]*eventlog.FieldReader{},
+		declared: map[string]*declared{}, warned: map[warning]bool{},
+	}
+}
+
+// asKeys turns the flags of spex log check in a message into the keys of a mapping.
+var asKeys = strings.NewReplacer("with --time-zone", "with the key time_zone", "with --time-format", "with time_format",
+	"--time-zone", "time_zone:", "--time-format", "time_format:", "--decimal-mark", "decimal_mark:")
+
+// warn makes a warning, unless there has been one with this format about an expression with the same text.
+func (r *reading) warn(x *expression, format string, args ...any) {
+	if w := (warning{x.String(), format}); !r.warned[w] {
+		r.warned[w] = true
+		r.warnings = append(r.warnings, fmt.Sprintf("%s (%s): ", x.label(), x.place)+fmt.Sprintf(format, args...))
+	}
+}
+
+// TakeWarnings returns what was guessed or could not be read in the records since the last call, each kind once in a run.
+func (r *reading) TakeWarnings() (warnings []string) {
+	warnings, r.warnings = r.warnings, nil
+	for _, note := range r.values.TakeNotes() {
+		warnings = append(warnings, asKeys.Replace(note))
+	}
+	return warnings
+}
+
+// declare sets the types of the fields of a step.
+func (r *reading) declare(s *Step, types map[string]typesv1.DataType) {
+	for _, list := range [][]*expression{s.data, s.meta} {
+		for _, x := range list {
+			kind, isDeclared := types[x.name]
+			c := column{x.String(), kind}
+			if isDeclared && r.columns[c] == nil {
+				r.columns[c] = r.values.Field(x.label(), kind)
+			}
+			r.fields[x] = r.columns[c]
+		}
+	}
+}
+
+// field returns a value of data or meta as rules read it. ok is false if it stands for a missing one.
+func (r *reading) field(x *expression, text string, isNumber bool) (value string, ok bool) {
+	reader := r.fields[x]
+	if reader == nil {
+		return text, true
+	}
+	// Without its step, the later ones of the instance would be forbidden. So an ambiguous value only leaves rules unchecked.
+	value, err := reader.Read(text, isNumber)
+	if err != nil {
+		r.warn(x, "%s. Until then, rules that read such values are unchecked", asKeys.Replace(err.Error()))
+	}
+	return value, value != "" || reader.IsText()
+}
+
+// plain returns a number that names something without a fraction of 0, unless the specification has the name as it is.
+func (r *reading) plain(x *expression, number string) string {
+	plain := eventlog.PlainNumber(number)
+	switch {
+	case plain == number || r.verbatim:
+		return number
+	case x.key == "id":
+		r.warn(x, "the number %s names the instance %s", number, plain)
+	case r.declared[x.step.Spec].has(x.key, number):
+		return number
+	}
+	return plain
+}
