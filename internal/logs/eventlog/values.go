@@ -129,6 +129,19 @@ func (r *FieldReader) duration(text string) string {
 	return d.String()
 }
 
+// MayMean reports whether a text may be read as a value, which is "" for a missing one. Releases up to 5a22e39 stored such texts as
+// they were written.
+func MayMean(kind typesv1.DataType, text, value string) bool {
+	for _, mark := range []quantity.Mark{quantity.Point, quantity.Comma} {
+		r := NewValues(Notation{DecimalMark: mark}).Field("", kind)
+		r.inDays = true
+		if read, _ := r.Read(text, false); read == value && read != text { // with a mark, no amount is ambiguous
+			return true
+		}
+	}
+	return false
+}
+
 // PlainNumber returns a number of JSON as it names a case or a state: 1001 for 1001.0 and for 1.001E3.
 func PlainNumber(text string) string {
 	if plain := sheetNumber(text); !strings.Contains(plain, "E") {

@@ -42,7 +42,7 @@ func (r *Reading) Continue(c eventlog.Case, h History) (p Plan, ok bool) {
 		p.Steps = r.steps(c.Events, first.GetState())
 	}
 	// Without the first step, only a step that is kept shows that the case is whole.
-	if len(c.Events) == 0 || (h.At(1) != nil || p.Seq(len(p.Steps)) > h[0].GetSeq()) && p.fits(h) {
+	if len(c.Events) == 0 || (h.At(1) != nil || p.Seq(len(p.Steps)) > h[0].GetSeq()) && p.fits(h, r.def.GetData()) {
 		return p, true
 	}
 	begins := c.Events[0].Time
@@ -50,7 +50,7 @@ func (r *Reading) Continue(c eventlog.Case, h History) (p Plan, ok bool) {
 		if at := timeOf(before); at.IsZero() || begins.IsZero() || at.After(begins) || i+1 < len(h) && timeOf(h[i+1]).Before(begins) {
 			continue
 		}
-		if p.After, p.Steps = before.GetSeq(), r.steps(c.Events, before.GetState()); p.fits(h) {
+		if p.After, p.Steps = before.GetSeq(), r.steps(c.Events, before.GetState()); p.fits(h, r.def.GetData()) {
 			return p, true
 		}
 	}
@@ -58,7 +58,7 @@ func (r *Reading) Continue(c eventlog.Case, h History) (p Plan, ok bool) {
 }
 
 // fits reports whether the steps of a plan are the stored ones, as far as there are any, and whether the others are new.
-func (p *Plan) fits(h History) bool {
+func (p *Plan) fits(h History, fields []*typesv1.DataField) bool {
 	// Two exports may have equal times in different orders. So the steps before the plan must not come again in it.
 	var before History
 	for seq := p.After; h.At(seq) != nil && seq > 1 && timeOf(h.At(seq)).Equal(p.Events[0].Time); seq-- {
@@ -66,9 +66,9 @@ func (p *Plan) fits(h History) bool {
 	}
 	for i := range p.Steps {
 		switch stored := h.At(p.Seq(i)); {
-		case stored != nil && !p.is(i, stored, sameText):
+		case stored != nil && !p.is(i, stored, fields, sameText):
 			return false
-		case p.Seq(i) > h.Last().GetSeq() && slices.ContainsFunc(before, func(s *spexv1.Step) bool { return p.is(i, s, sameValue) }):
+		case p.Seq(i) > h.Last().GetSeq() && slices.ContainsFunc(before, func(s *spexv1.Step) bool { return p.is(i, s, fields, sameValue) }):
 			return false
 		}
 	}
@@ -78,11 +78,26 @@ func (p *Plan) fits(h History) bool {
 }
 
 // is reports whether the i-th step of a plan is a stored one. same compares the values of their data.
-func (p *Plan) is(i int, stored *spexv1.Step, same func(a, b string) bool) bool {
+func (p *Plan) is(i int, stored *spexv1.Step, fields []*typesv1.DataField, same func(a, b string) bool) bool {
 	s := p.Steps[i]
 	return (s.From != "") == (stored.GetKind() == typesv1.StepKind_STEP_KIND_MISSED) &&
 		cmp.Or(s.Action, stored.GetAction()) == stored.GetAction() && cmp.Or(s.To, stored.GetState()) == stored.GetState() &&
-		nanos(p.EventOf(i).Time) == nanos(timeOf(stored)) && maps.EqualFunc(p.Data(i).Map(), stored.GetData(), same)
+		nanos(p.EventOf(i).Time) == nanos(timeOf(stored)) && sameData(p.Data(i).Map(), stored.GetData(), fields, same)
+}
+
+// sameData also takes a value for the text that it was read from, which an earlier release has stored.
+func sameData(read, stored map[string]string, fields []*typesv1.DataField, same func(a, b string) bool) bool {
+	if maps.EqualFunc(read, stored, same) {
+		return true
+	}
+	read, stored = maps.Clone(read), maps.Clone(stored)
+	for _, f := range fields {
+		if text, has := stored[f.GetName()]; has && eventlog.MayMean(f.GetType(), text, read[f.GetName()]) {
+			delete(read, f.GetName())
+			delete(stored, f.GetName())
+		}
+	}
+	return maps.EqualFunc(read, stored, same)
 }
 
 func sameText(a, b string) bool { return a == b }
