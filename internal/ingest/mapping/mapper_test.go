@@ -128,3 +128,15 @@ func BenchmarkMap(b *testing.B) {
 		})
 	}
 }
+
+func BenchmarkMapData(b *testing.B) {
+	r := source.Record{JSON: `{"time":1769882400123,"job":17,"status":"active","cost":19.90,"due":"2026-02-01T18:00:00Z"}`, Position: source.Position{Stream: "s"}}
+	p := mapperOf(b, "steps: [{spec: job, id: e.job, state: e.status, time: e.time, data: {cost: e.cost, due: e.due}}]")
+	p.Declare("job", specOf(b, "data: {cost: number, due: time}"))
+	b.ReportAllocs()
+	for b.Loop() {
+		if steps, err := p.Map(&r); len(steps) != 1 {
+			b.Fatal(err)
+		}
+	}
+}

@@ -39,6 +39,8 @@ var mistakes = [][3]string{
 	{"    id: e.id\n", "", `m.yaml:5:5: the step has no id`},
 	{"    state: e.status\n", "", `m.yaml:5:5: the step has neither state nor action`},
 	{"state:", "id:", `m.yaml:7:5: a step has the key "id" twice (the first is in line 6)`},
+	{"name:", "time_zone: Mars/Olympus\nname:", `time_zone: "Mars/Olympus" is not known`},
+	{"name:", "decimal_mark: dot\nname:", `decimal_mark: give point for`},
 	{"state:", "colour:", `m.yaml:7:5: a step has no key "colour" (its keys are spec, when, id,`},
 	{" e.status", "", `m.yaml:7:11: state is empty`},
 	{"e.status", "status", `m.yaml:7:12: state: unknown name "status" (write e.status for the field of the record, or '"status"' for the text)`},
