@@ -56,7 +56,7 @@ func (p *scanner) clock(yearFollows bool) (ns uint64, ok bool) {
 		if hour, ok = halfDay(hour, half); !ok {
 			return 0, false
 		}
-	} else if mark := p.i; p.word() != "uhr" {
+	} else if mark := p.i; p.peek()|0x20 != 'u' || p.word() != "uhr" {
 		if p.i = mark; alone {
 			return 0, false // 2026-03-02 9 could be anything
 		}

@@ -77,7 +77,10 @@ func (r *FieldReader) time(text string) string {
 		at = time.Date(9999, 12, 31, 23, 59, 59, 999_999_999, time.UTC)
 	}
 	v.noteZone(r.name, text, m, form)
-	return at.Format(time.RFC3339Nano)
+	if written := at.AppendFormat(make([]byte, 0, len(time.RFC3339Nano)), time.RFC3339Nano); string(written) != text {
+		return string(written)
+	}
+	return text
 }
 
 const zeroNote = "%q is what programs write where they have no time: it counts as missing"
