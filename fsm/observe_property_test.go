@@ -37,6 +37,8 @@ type bookedJob struct {
 	state string
 	steps []string
 	last  time.Time
+	// pruned is set while only its tombstone is left.
+	pruned bool
 }
 
 func (j *bookedJob) add(action, to string, fine bool, now time.Time) {
@@ -45,6 +47,19 @@ func (j *bookedJob) add(action, to string, fine bool, now time.Time) {
 
 func (b jobBook) see(r sighting, now time.Time) {
 	j, known := b[r.id], r.to != "odd"
+	if j != nil && j.pruned {
+		switch {
+		case r.mode == statev1.Observation_MODE_FORGET, r.mode == statev1.Observation_MODE_SKIP_UNKNOWN:
+			return
+		case r.mode != statev1.Observation_MODE_ADOPT:
+			j = nil
+		case r.to == j.state && cmp.Or(r.from, r.to) == r.to:
+			return
+		default:
+			j.pruned = false
+			j.add("__initialisation__", j.state, true, now)
+		}
+	}
 	switch {
 	case r.mode == statev1.Observation_MODE_FORGET:
 		delete(b, r.id)
@@ -70,9 +85,9 @@ func (b jobBook) see(r sighting, now time.Time) {
 }
 
 func (b jobBook) prune(now time.Time) {
-	for id, j := range b {
+	for _, j := range b {
 		if (j.state == "completed" || j.state == "cancelled") && now.Sub(j.last) > time.Hour {
-			delete(b, id)
+			j.steps, j.pruned = nil, true
 		}
 	}
 }
@@ -115,6 +130,10 @@ func TestRecordsCountOnce(t *testing.T) {
 		}
 		read := func(rt *rapid.T) {
 			source = append(source, drawSighting(rt, ids, len(source)))
+			l.do(install) // any entry lets old tombstones expire
+			if id := source[len(source)-1].id; book[id] != nil && book[id].pruned && s.record(Key{"default", id}) == nil {
+				delete(book, id)
+			}
 			book.see(source[len(source)-1], l.now)
 			deliver(len(source) - 1)
 		}

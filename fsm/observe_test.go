@@ -213,8 +213,8 @@ func TestDryRunsAndMigrationsOfObservedHistories(t *testing.T) {
 		tillEnded + byName + "description: the same\n": "[]",
 		tillEnded + reopens + byName:                   "[allowed3]",
 		reopens + byName:                               "[allowed3 forbidden2]",
-		// The lock may have been in the gap, and so may more puts.
-		tillEnded + byName + withRules(covered, lockSoon): "[unchecked9]",
+		// The lock may have been in the gap, and so may more puts, before the adoption too.
+		tillEnded + byName + withRules(covered, lockSoon): "[unchecked1 unchecked7 unchecked9]",
 	} {
 		if res, got := w.try(next, 100); fmt.Sprint(got) != want || res.Undecided > 0 {
 			t.Errorf("with %s: %v and %d undecided, want %s", next, got, res.Undecided, want)

@@ -162,7 +162,7 @@ func (w *world) request() *statev1.Command {
 		return deleteCommand(key, &statev1.DeleteInstance{RequestId: w.requestID(), Incarnation: incarnation})
 	default:
 		action, to := rapid.SampledFrom([]string{"x", "y"}).Draw(w.T, "action"), rapid.SampledFrom([]string{"p", "q", "new"}).Draw(w.T, "to")
-		return stepCommand(key, action, to, &statev1.Step{RequestId: w.requestID(), ExpectedSeq: seq, Incarnation: incarnation, EventTime: int64(seq)})
+		return stepCommand(key, action, to, &statev1.Step{RequestId: w.requestID(), ExpectedSeq: seq, Incarnation: incarnation, EventTime: int64(seq) + int64(min(seq, 1))<<62})
 	}
 }
 

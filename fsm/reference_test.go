@@ -269,6 +269,13 @@ func (r *reference) take(key Key, id *refIdent, t model.Transition, reqID, body 
 	in := id.live
 	sp := r.specs[in.spec]
 	st := &refStep{ref: StepRef{key, in.incarnation, uint64(len(in.steps) + 1)}, spec: in.spec, t: t, verdict: ok, at: r.now, eventTime: eventTime}
+	// All event times are from one clock that is far ahead. It excuses no late step, also if no timer has come to that.
+	if len(in.steps) > 0 && eventTime != 0 && in.steps[len(in.steps)-1].eventTime == 0 {
+		if at, counts := r.refDeadline(in, false); counts && r.now > at {
+			in.steps[len(in.steps)-1].timedOut = true
+			r.timeouts++
+		}
+	}
 	_, known := sp.model[t]
 	switch {
 	case known, sp.mode != sealed && sp.learned[t]:

@@ -149,6 +149,7 @@ type consumer struct {
 
 	// mu guards the fields below.
 	mu      sync.Mutex
+	reached time.Time
 	records []source.Record
 	status  source.Status
 	reports int

@@ -158,14 +158,22 @@ func sameRule(a, b *typesv1.Rule) bool {
 		slices.Equal(a.GetActions(), b.GetActions()) && slices.Equal(a.GetExpect(), b.GetExpect()) && slices.Equal(a.GetPer(), b.GetPer())
 }
 
+// HasRule reports whether a version has a rule as it stands.
+func HasRule(version *typesv1.Specification, r *typesv1.Rule) bool {
+	return slices.ContainsFunc(version.GetRules(), func(o *typesv1.Rule) bool { return sameRule(o, r) })
+}
+
+// Lacks reports whether a version lacks a rule or a timeout of the newest one.
+func Lacks(version, newest *typesv1.Specification) bool {
+	return slices.ContainsFunc(newest.GetRules(), func(r *typesv1.Rule) bool { return !HasRule(version, r) }) ||
+		slices.ContainsFunc(newest.GetTimeouts(), func(t *typesv1.StateTimeout) bool {
+			return !slices.ContainsFunc(version.GetTimeouts(), func(o *typesv1.StateTimeout) bool { return proto.Equal(o, t) })
+		}) || newest.GetTransitionTimeout() != nil && !proto.Equal(newest.GetTransitionTimeout(), version.GetTransitionTimeout())
+}
+
 // Misses reports whether an instance of a version, in a state, may take steps that miss a rule or a timeout of the newest version.
 func Misses(version, newest *typesv1.Specification, state string) bool {
-	lacks := slices.ContainsFunc(newest.GetRules(), func(r *typesv1.Rule) bool {
-		return !slices.ContainsFunc(version.GetRules(), func(o *typesv1.Rule) bool { return sameRule(o, r) })
-	}) || slices.ContainsFunc(newest.GetTimeouts(), func(t *typesv1.StateTimeout) bool {
-		return !slices.ContainsFunc(version.GetTimeouts(), func(o *typesv1.StateTimeout) bool { return proto.Equal(o, t) })
-	}) || newest.GetTransitionTimeout() != nil && !proto.Equal(newest.GetTransitionTimeout(), version.GetTransitionTimeout())
-	return lacks && !lookup.New(version).Final(state)
+	return Lacks(version, newest) && !lookup.New(version).Final(state)
 }
 
 // RuleCounts adds up what a rule has found in all versions.

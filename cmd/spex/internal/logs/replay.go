@@ -125,7 +125,7 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 	defer log.Close()
 	return a.WithQuietClient(ctx, replayAttempt, func(c *client.Client) error {
 		// Without this check, an unknown specification would fail every case.
-		definition, _, err := c.GetSpecification(ctx, f.spec, 0)
+		definition, version, err := c.GetSpecification(ctx, f.spec, 0)
 		if err != nil && f.fileHint() != "" && ctx.Err() == nil {
 			return cli.Usagef("%s%s", a.Describe(err), f.fileHint())
 		} else if err != nil {
@@ -137,7 +137,7 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 			}
 		}
 		r := newReplayer(c, a.Namespace(), f.spec, definition, f.concurrency)
-		r.continues = f.continues
+		r.continues, r.findings.version = f.continues, version
 		if r.reading, err = f.reading(cmd, definition, log); err != nil {
 			return err
 		}
@@ -154,6 +154,7 @@ func runReplay(cmd *cobra.Command, a *cli.App, path string, f replayFlags) error
 		bar.Stop()
 		logfile.PrintNotes(a, log)
 		r.noteReading(a, log)
+		r.unjudged = r.countOlder(ctx)
 		out := r.summary(a.Now().Sub(started))
 		return reportReplay(ctx, a, r, log, out, f, runErr)
 	})
@@ -193,6 +194,10 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 	r.clock.note(a, " For instances that go on, replay with --live.")
 	r.values.warn(a, log, f.log, r.definition)
 	r.noteCases(a)
+	older := cli.Plural(r.unjudged, "case") + " of an earlier replay kept another version of the specification, which lacks rules or timeouts: replay with another --prefix"
+	if r.unjudged > 0 && !f.gates.Any() {
+		a.Warnf("%s", older)
+	}
 	if n := r.initDeviations.Load(); n > 0 {
 		a.Warnf("%s deviated too; they are not counted as events", cli.Plural(n, "initialisation"))
 	}
@@ -201,6 +206,8 @@ func reportReplay(ctx context.Context, a *cli.App, r *replayer, log *eventlog.Lo
 		return fmt.Errorf("%s not recorded", cli.Plural(out.Errors, "event"))
 	case f.gates.Any() && out.Conformance.Pending > 0:
 		return cli.AnswerNo("%s without a verdict: run the command again, or with another --prefix if the verdicts are no longer kept", cli.Plural(out.Conformance.Pending, "step"))
+	case f.gates.Any() && r.unjudged > 0:
+		return cli.AnswerNo("%s", older)
 	case f.gates.Any() && out.Cases == r.bare.Load() && out.Timeouts == 0:
 		return cli.AnswerNo("nothing was checked: no event became a step")
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/verdict/triage"
 )
 
 // replayRuleJSON is what a rule found in the cases of a replay.
@@ -25,11 +26,15 @@ type replayRuleJSON struct {
 // replayFindings collects what rules and timeouts found.
 type replayFindings struct {
 	timeouts problemList
+	// version is the newest one of the specification.
+	version uint64
 
 	mu    sync.Mutex // guards the fields below while cases are played
 	rules []*replayRuleJSON
 	// cut counts the cases whose history lacks their first steps.
 	cut int
+	// older counts the cases whose instances have another version, by that version.
+	older map[uint64]int64
 }
 
 func (f *replayFindings) ruleLocked(name string) *replayRuleJSON {
@@ -74,6 +79,12 @@ func (f *replayFindings) addInstance(in *client.Instance, cut bool) {
 	for _, name := range in.GetUncheckedRules() {
 		f.ruleLocked(name).Unchecked++
 	}
+	if version := in.GetSpecVersion(); version != f.version {
+		if f.older == nil {
+			f.older = map[uint64]int64{}
+		}
+		f.older[version]++
+	}
 	if cut {
 		f.cut++
 	}
@@ -93,6 +104,25 @@ func (f *replayFindings) add(found *client.Finding) {
 	default:
 		keep(&f.ruleLocked(found.GetRule()).violation)
 	}
+}
+
+// countOlder counts the cases of other versions as unchecked for the rules that these lack or have in another form. It returns the
+// number of cases that the newest version has not judged.
+func (r *replayer) countOlder(ctx context.Context) (cases int64) {
+	for version, n := range r.findings.older {
+		old, _, _ := r.client.GetSpecification(ctx, r.spec, version) // without it, all rules count as other ones
+		for _, rule := range r.definition.GetRules() {
+			if !triage.HasRule(old, rule) {
+				found := r.findings.ruleLocked(rule.GetName())
+				found.Unchecked += n
+				found.gap = "Instances of an earlier replay have another version of the specification, without this rule."
+			}
+		}
+		if triage.Lacks(old, r.definition) {
+			cases += n
+		}
+	}
+	return cases
 }
 
 // noteTimeouts names the first timeouts.

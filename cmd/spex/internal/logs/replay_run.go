@@ -52,6 +52,8 @@ type replayer struct {
 	// adopted counts the cases that began before the log. repeated counts the events that --continue found stored, and shifted
 	// the cases that count as stored although all their times are later.
 	adopted, repeated, shifted atomic.Int64
+	// unjudged counts the cases that the newest rules or timeouts have not reached.
+	unjudged int64
 	// bare counts the adopted cases without a step.
 	bare    atomic.Int64
 	ties    tieCount
