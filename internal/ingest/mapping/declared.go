@@ -80,16 +80,17 @@ func (d *declared) unknownNames(s *Step) (misfits []string) {
 		if x == nil {
 			continue
 		}
+		// The action of a beginning need not be one of the specification, and neither need a name that a condition leaves out.
+		mayBegin := x == s.action && s.begins != nil
 		for _, name := range x.Results() {
-			misfits = append(misfits, d.unknown(x.place.String()+": "+x.key, x.key, name, false)...)
+			misfits = append(misfits, d.unknown(x.place.String()+": "+x.key, x.key, name, mayBegin)...)
 		}
 		for _, condition := range []*expression{s.when, s.begins} {
 			if condition == nil {
 				continue
 			}
 			for _, c := range condition.ComparisonsWith(x.Expr) {
-				// The action of a beginning need not be one of the specification, and neither need one that is left out.
-				mayLack := c.Excludes || condition == s.begins && x == s.action && s.state != nil
+				mayLack := c.Excludes || mayBegin && slices.Contains(s.begins.ComparisonsWith(x.Expr), c)
 				misfits = append(misfits, d.unknown(condition.place.String()+": "+condition.key, x.key, c.Text, mayLack)...)
 			}
 		}
