@@ -2,6 +2,9 @@ package api
 
 import (
 	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/wire/protocol"
@@ -57,7 +60,7 @@ func (c *checks) observationMode(r *spexv1.TransitionRequest) {
 
 // observe adds to the command of a step what an observation says, and removes what it ignores.
 func observe(step *statev1.Step, r *spexv1.TransitionRequest) {
-	o := &statev1.Observation{FromState: r.FromState, Position: r.Position, Spec: r.Spec, SpecVersion: r.SpecVersion, Meta: string(rules.DataOf(r.Meta)), EventClock: r.EventClock}
+	o := &statev1.Observation{FromState: r.FromState, Position: r.Position, Spec: r.Spec, SpecVersion: r.SpecVersion, Meta: string(rules.DataOf(r.Meta)), EventClock: r.EventClock, Reading: r.Reading}
 	switch {
 	case r.Begins:
 		o.Mode = statev1.Observation_MODE_BEGINS
@@ -76,4 +79,11 @@ func observe(step *statev1.Step, r *spexv1.TransitionRequest) {
 		o.FromState, step.After = "", nil
 	}
 	step.Observation = o
+}
+
+func positionTimes(times []time.Time) (list []*timestamppb.Timestamp) {
+	for _, at := range times {
+		list = append(list, timestamppb.New(at))
+	}
+	return list
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/filled"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -32,7 +33,11 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 	for i := fields.ByName("from_state").Index(); i < fields.Len(); i++ {
 		r := &spexv1.TransitionRequest{Action: "go", ToState: "on"}
 		filled.Field(r, fields.Get(i), "text")
-		below, from := CheckStep(fsm.Cluster{FeatureLevel: fsm.LevelRules - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: fsm.LevelRules}, r)
+		level := uint32(fsm.LevelRules)
+		if r.Reading != nil {
+			level = feature.Readings
+		}
+		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
 		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil || StepCommand(r, nil).GetStep().GetObservation() == nil {
 			t.Errorf("%s: %v below the level, %v from it on", fields.Get(i).Name(), below, from)
 		}

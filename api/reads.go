@@ -79,7 +79,8 @@ const maxListedPositions = 4
 // listed describes an instance for a list.
 func (r *Reader) listed(v *fsm.InstanceView) *spexv1.Instance {
 	m := Instance(r.ID, v)
-	m.Positions = m.Positions[max(0, len(m.Positions)-maxListedPositions):]
+	first := max(0, len(m.Positions)-maxListedPositions)
+	m.Positions, m.PositionTimes = m.Positions[first:], m.PositionTimes[first:]
 	return m
 }
 

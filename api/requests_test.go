@@ -186,7 +186,7 @@ func apiRules() map[string]requestRules {
 			&spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "s"},
 			func(m proto.Message) error { return CheckTransition(m.(*spexv1.TransitionRequest), uuids) },
 			map[string][]fieldValue{"namespace": namespaces, "id": ids, "action": orEmpty(actions),
-				"from_state": orEmpty(states), "position": positions(), "spec": orEmpty(specNames), "meta": fieldMaps(64, 8192), "spec_version": nil, "event_clock": nil, "min_catalog_index": nil,
+				"from_state": orEmpty(states), "position": positions(), "reading": nil, "spec": orEmpty(specNames), "meta": fieldMaps(64, 8192), "spec_version": nil, "event_clock": nil, "min_catalog_index": nil,
 				"adopt": needsSpec, "begins": needsSpec, "snapshot": needsSpec, "resync": needsSpec, "skip_unknown": {{"set", true, fine}}, "forget": {{"set", true, fine}},
 				"to_state":   also([]fieldValue{{"empty", "", fine}}, states[1:]...),
 				"request_id": requestIDs(fine), "expected_seq": nil, "event_time": times, "incarnation": nil, "after": afters(),

@@ -52,6 +52,9 @@ func CheckStep(c fsm.Cluster, r *spexv1.TransitionRequest) error {
 	if c.FeatureLevel < fsm.LevelRules && protocol.Observed(r) {
 		return needsRules(c, fmt.Sprintf("the step of %q has no action, or has from_state, position, spec or another field for running systems", r.Id))
 	}
+	if c.FeatureLevel < feature.Readings && r.Reading != nil {
+		return feature.Refusal(fmt.Sprintf("the step of %q has the field reading. That needs", r.Id), feature.Readings, c.FeatureLevel, feature.UpgradeAll)
+	}
 	if c.FeatureLevel >= feature.Causes {
 		return nil
 	}
@@ -85,7 +88,7 @@ func StepResponse(shard uint32, r *fsm.StepResult) *spexv1.StepResponse {
 		FromState: r.From, Action: r.Action, State: r.State, Verdict: r.Verdict, Judgement: judgement(r.Judgement),
 		Rejected: r.Rejected, Duplicate: r.Duplicate, OffModel: r.OffModel, RunViolation: r.RunViolation,
 		Spec: r.Spec.Name, SpecVersion: r.Spec.Version, ModelVersion: r.ModelVersion, Shard: shard, Index: r.Index,
-		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin, Effect: r.Effect, Kind: r.Kind,
+		Allowed: r.Allowed, Held: held(r.Held), Conformance: r.Conformance, Origin: r.Origin, Effect: r.Effect, Kind: r.Kind, Reading: r.Reading,
 		Findings: r.Findings.List(), BrokenRules: r.Findings.Rules(rules.Broken), UncheckedRules: r.Findings.Rules(rules.Unchecked),
 	}
 	var origins originWords

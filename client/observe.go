@@ -35,6 +35,10 @@ const (
 	EffectSkipped = typesv1.Effect_EFFECT_SKIPPED
 	// EffectForgotten: the instance was deleted.
 	EffectForgotten = typesv1.Effect_EFFECT_FORGOTTEN
+	// EffectOutOfOrder: a step of spex ingest is dropped, since the instance has taken a later one.
+	EffectOutOfOrder = typesv1.Effect_EFFECT_OUT_OF_ORDER
+	// EffectMaybeErased: a step of spex ingest is dropped, since it may be of an erased instance.
+	EffectMaybeErased = typesv1.Effect_EFFECT_MAYBE_ERASED
 )
 
 // WithFromState names the state that the step came from. If the instance is in another, the step is forbidden.

@@ -21,10 +21,15 @@ import (
 
 // Version returns the release of this node.
 func (n *Node) Version() *spexv1.GetVersionResponse {
-	return &spexv1.GetVersionResponse{
-		Version: n.cfg.Version, FeatureLevel: fsm.FeatureLevel, GoVersion: runtime.Version(), ClusterId: n.catalog.machine.Cluster().ID,
-		Restored: n.catalog.machine.Restored().GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE,
+	cluster := n.catalog.machine.Cluster()
+	v := &spexv1.GetVersionResponse{
+		Version: n.cfg.Version, FeatureLevel: fsm.FeatureLevel, GoVersion: runtime.Version(), ClusterId: cluster.ID,
+		ClusterFeatureLevel: cluster.FeatureLevel, Recovered: lastRecovery(n.catalog.machine),
 	}
+	if restore := n.catalog.machine.Restored(); restore.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE {
+		v.Restored, v.RestoredTo = true, restore.GetTimeUnixNano()
+	}
+	return v
 }
 
 // Status asks every node about its groups and merges the answers. It needs no quorum: it

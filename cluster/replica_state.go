@@ -29,6 +29,9 @@ func (r *replica) openState(cfg *shard.Config) error {
 	if err != nil {
 		return err
 	}
+	if r.recovered, err = files.Recovered(); err != nil {
+		return err
+	}
 	r.state, err = diskstate.Open(diskstate.Options{
 		Stores: set.states, Dir: files.StateDir(), Owner: files.ReplicaID(), Budget: set.records, Logger: r.log,
 		After: r.divide, Interrupt: func() error { return cmp.Or(set.node.ctx.Err(), set.node.space.Stopped()) },

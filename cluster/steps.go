@@ -139,6 +139,9 @@ func (n *Node) forwardSteps(ctx context.Context, id uint32, target string, steps
 
 // serveSteps applies steps on the leader, and waits for their verdicts. It calls ready unless it returns an error.
 func (r *replica) serveSteps(ctx context.Context, steps []*batch.Step, ready batch.Ready) error {
+	if err := r.refuseUnaware(steps); err != nil {
+		return notApplied(err)
+	}
 	chosen, err := r.chooseVersions(ctx, steps)
 	if err != nil {
 		return notApplied(err)

@@ -74,7 +74,7 @@ func (r *replica) syncOnce(ctx context.Context) (more bool, err error) {
 	if err := r.followSplits(ctx); err != nil {
 		return false, err
 	}
-	if err := r.followErasures(ctx); err != nil {
+	if err := errors.Join(r.announceRecovery(ctx), r.followErasures(ctx)); err != nil {
 		return false, err
 	}
 	f := r.follower()

@@ -65,7 +65,7 @@ func (s *Shard) eraseRecord(rec *record) {
 		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: in.ref(rec.key).Proto(), State: in.state})
 		s.live--
 	}
-	s.marks.keep(rec.key, groupOf(rec.key), rec.positions.all())
+	s.marks.keep(rec.key, groupOf(rec.key), rec.positions.all(), s.level)
 	s.remove(rec)
 }
 

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -28,6 +29,8 @@ const (
 	effectAlreadyRead = effect(typesv1.Effect_EFFECT_ALREADY_READ)
 	effectSkipped     = effect(typesv1.Effect_EFFECT_SKIPPED)
 	effectForgotten   = effect(typesv1.Effect_EFFECT_FORGOTTEN)
+	effectOutOfOrder  = effect(typesv1.Effect_EFFECT_OUT_OF_ORDER)
+	effectMaybeErased = effect(typesv1.Effect_EFFECT_MAYBE_ERASED)
 )
 
 // mayBegin reports whether an observation begins its instance if that is unknown.
@@ -57,28 +60,77 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 	if err := observerOutside(key, rec, c); err != nil {
 		return Result{Err: err}
 	}
-	if o.GetBehind() != nil && !s.hasRead(key, rec, o.GetSpec(), o.GetBehind()) {
+	if o.GetReading() != nil && s.level < feature.Readings {
+		return Result{Err: feature.Refusal("the field reading needs", feature.Readings, s.level, feature.UpgradeAll)}
+	}
+	if _, read := s.hasRead(key, rec, o, o.GetBehind()); o.GetBehind() != nil && read == unread {
 		return refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the step of %q that was sent before this one has failed", key.ID)
 	}
-	body := s.stepBody(c)
-	res, repeated := s.repeatedObservation(key, rec, c, body)
-	if s.hasRead(key, rec, o.GetSpec(), o.GetPosition()) {
-		if repeated && res.Err == nil {
-			return res
-		}
-		if rec == nil && s.marks.cover(key.Namespace, groupOf(key), positionOf(o.GetPosition(), "", 0)) {
-			s.markIfErased(c.GetKey()) // the log has the record of an erased instance again
-		}
-		return Result{Value: s.noStepAnswer(key, rec, effectAlreadyRead)}
+	noticed := s.readAgain(rec, c)
+	place := placeOf(o)
+	last, read := s.hasRead(key, rec, o, place)
+	var res Result
+	if read == unread {
+		res = s.unreadObservation(key, rec, c)
+	} else {
+		res = s.readObservation(key, rec, c, read)
 	}
+	if last.otherMapping(o.GetReading(), place.GetMajor()) {
+		noticed = cmp.Or(noticed, &typesv1.ReadingResult{})
+		noticed.OtherMapping = true
+	}
+	if answer, ok := res.Value.(*StepResult); ok {
+		answer.Reading = noticed
+	}
+	return res
+}
+
+// readObservation answers an observation whose position its identifier has passed.
+func (s *Shard) readObservation(key Key, rec *record, c *statev1.Step, read readness) Result {
+	o := c.GetObservation()
+	res, repeated := s.repeatedObservation(key, rec, c, s.stepBody(c))
+	if repeated && res.Err == nil {
+		return res
+	}
+	if rec == nil && (read == maybeErased || s.marks.find(key.Namespace, groupOf(key), positionOf(placeOf(o), "", 0)) != nil) {
+		s.markIfErased(c.GetKey()) // the log has the record of an erased instance again
+	}
+	switch {
+	case read == maybeErased && o.GetReading() != nil:
+		return s.drop(key, rec, c, effectMaybeErased)
+	case s.overtaken(rec, o):
+		return s.drop(key, rec, c, effectOutOfOrder)
+	}
+	return Result{Value: s.noStepAnswer(key, rec, effectAlreadyRead)}
+}
+
+// unreadObservation applies an observation with a new position, or with none.
+func (s *Shard) unreadObservation(key Key, rec *record, c *statev1.Step) Result {
+	o, body := c.GetObservation(), s.stepBody(c)
+	res, repeated := s.repeatedObservation(key, rec, c, body)
 	if err := s.roomForSource(rec, o.GetPosition()); err != nil {
 		return Result{Err: err}
 	}
-	if !repeated {
+	did := sighted{unborn: rec.instance() == nil, repeated: repeated}
+	var before StepRef
+	if !did.unborn {
+		before = rec.live.ref(key)
+	}
+	switch {
+	case repeated:
+	case s.tooOldFor(rec, c):
+		res, did.outOfOrder = s.drop(key, rec, c, effectOutOfOrder), true
+	default:
 		res = s.newObservation(key, rec, c, body)
 	}
-	if res.Err == nil && o.GetPosition() != nil {
-		s.movePosition(key, c)
+	if res.Err != nil {
+		return res
+	}
+	rec = s.record(key)
+	if did.stored = rec.instance() != nil && rec.live.ref(key) != before; o.GetPosition() != nil {
+		s.movePosition(key, rec, c, did)
+	} else if did.stored && s.level >= feature.Readings {
+		s.noteShared(key)
 	}
 	return res
 }

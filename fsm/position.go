@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+	"time"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -26,6 +27,9 @@ type position struct {
 	major, minor uint64
 	time         int64
 	global       bool
+	// eventTime and read are those of statev1.PositionRecord. read is immutable.
+	eventTime int64
+	read      *statev1.ReadRecord
 }
 
 func positionOf(p *typesv1.Position, spec string, time int64) position {
@@ -37,11 +41,13 @@ func (p position) proto() *typesv1.Position {
 }
 
 func (p position) record() *statev1.PositionRecord {
-	return &statev1.PositionRecord{Position: p.proto(), Time: p.time, Spec: p.spec}
+	return &statev1.PositionRecord{Position: p.proto(), Time: p.time, Spec: p.spec, EventTime: p.eventTime, Read: p.read}
 }
 
 func restorePosition(r *statev1.PositionRecord) position {
-	return positionOf(r.GetPosition(), r.GetSpec(), r.GetTime())
+	p := positionOf(r.GetPosition(), r.GetSpec(), r.GetTime())
+	p.eventTime, p.read = r.GetEventTime(), r.GetRead()
+	return p
 }
 
 // covers reports whether o is not after p.
@@ -76,6 +82,14 @@ func (ps *positions) index(source string) int {
 	return slices.IndexFunc(ps.all(), func(p position) bool { return p.source == source })
 }
 
+// of returns the position of a source, if there is one.
+func (ps *positions) of(source string) (p position, known bool) {
+	if i := ps.index(source); i >= 0 {
+		return ps.list[i], true
+	}
+	return position{}, false
+}
+
 // anyLocal reports whether a position is not global, so that no mark can stand for it.
 func (ps *positions) anyLocal() bool {
 	return slices.ContainsFunc(ps.all(), func(p position) bool { return !p.global })
@@ -89,26 +103,55 @@ func (v *InstanceView) Positions() (list []*typesv1.Position) {
 	return list
 }
 
+// PositionTimes returns when each of the Positions was read.
+func (v *InstanceView) PositionTimes() (list []time.Time) {
+	for _, p := range v.positions.all() {
+		list = append(list, time.Unix(0, p.time))
+	}
+	return list
+}
+
 // provesNew reports whether a position that was not read shows that its request is new, however old its id is.
 func provesNew(rec *record, p *typesv1.Position) bool {
 	return p.GetGlobal() || p != nil && rec != nil && rec.positions.index(p.GetSource()) >= 0
 }
 
-// hasRead reports whether a position, which may be nil, was read before. rec may be nil. spec is that of the request.
-func (s *Shard) hasRead(key Key, rec *record, spec string, p *typesv1.Position) bool {
+// readness is whether a position was read.
+type readness uint8
+
+const (
+	unread readness = iota
+	wasRead
+	// maybeErased: it was read for an identifier that no longer has it, which may be another one.
+	maybeErased
+)
+
+// hasRead reports whether a position of an observation was read, and returns the last position that tells. p and rec may be nil.
+func (s *Shard) hasRead(key Key, rec *record, o *statev1.Observation, p *typesv1.Position) (last position, read readness) {
 	if p == nil {
-		return false
+		return last, unread
 	}
-	at := positionOf(p, spec, 0)
+	at := positionOf(p, o.GetSpec(), 0)
 	if rec != nil {
-		if i := rec.positions.index(at.source); i >= 0 {
-			return rec.positions.list[i].covers(at)
+		if own, known := rec.positions.of(at.source); known && own.covers(at) {
+			return own, wasRead
+		} else if known {
+			return own, unread
 		}
 		if rec.live != nil {
-			at.spec = cmp.Or(spec, rec.spec.Name)
+			at.spec = cmp.Or(at.spec, rec.spec.Name)
 		}
 	}
-	return at.global && (s.marks.cover(key.Namespace, 0, at) || s.marks.cover(key.Namespace, groupOf(key), at))
+	if !at.global {
+		return last, unread
+	}
+	if m := s.marks.find(key.Namespace, 0, at); m != nil && !readsAnew(rec, o.GetReading()) {
+		return m.position, wasRead
+	}
+	if s.marks.find(key.Namespace, groupOf(key), at) != nil || s.marks.find(key.Namespace, anyGroup, at) != nil {
+		return last, maybeErased
+	}
+	return last, unread
 }
 
 // spareSource returns the index of the oldest position that an identifier can do without, -1 if there is none.
@@ -126,10 +169,11 @@ func (s *Shard) roomForSource(rec *record, p *typesv1.Position) *Error {
 }
 
 // movePosition notes that the position of a step was read. roomForSource must have accepted it.
-func (s *Shard) movePosition(key Key, c *statev1.Step) {
-	s.change(key, s.record(key), func(rec *record) {
+func (s *Shard) movePosition(key Key, rec *record, c *statev1.Step, did sighted) {
+	s.change(key, rec, func(rec *record) {
 		o := c.GetObservation()
-		old, next := rec.positions.all(), positionOf(o.GetPosition(), cmp.Or(o.GetSpec(), rec.spec.Name), s.now)
+		old, next := rec.positions.all(), positionOf(placeOf(o), cmp.Or(o.GetSpec(), rec.spec.Name), s.now)
+		next.inherit(rec.positions, c, did)
 		if limits := c.GetSpecs(); next.spec == "" && len(limits) > 0 {
 			next.spec = limits[0]
 		}
@@ -139,7 +183,7 @@ func (s *Shard) movePosition(key Key, c *statev1.Step) {
 		}
 		if i >= 0 {
 			if old[i].stream != next.stream { // the mark of next will not stand for it
-				s.marks.keep(key, groupOf(key), old[i:i+1])
+				s.marks.keep(key, groupOf(key), old[i:i+1], s.level)
 			}
 			old = slices.Concat(old[:i], old[i+1:])
 		}
@@ -161,12 +205,21 @@ func restorePositions(list []*statev1.PositionRecord) (ps *positions) {
 	return ps
 }
 
+// Flags of a packed position.
+const (
+	packedGlobal = 1 << iota
+	packedRead
+)
+
 // packObserved packs the positions of a record, and whether its instance was adopted. Times count from since.
 func packObserved(b []byte, r *record, since int64) []byte {
 	b = binary.AppendUvarint(b, uint64(len(r.positions.all()))<<1|flagIf(r.live != nil && r.live.adopted, 1))
 	for _, at := range r.positions.all() {
-		b = packText(packText(append(b, byte(flagIf(at.global, 1))), at.source), at.spec)
+		b = packText(packText(append(b, byte(flagIf(at.global, packedGlobal)|flagIf(at.read != nil, packedRead))), at.source), at.spec)
 		b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, at.major), at.minor), at.time-since)
+		if at.read != nil {
+			b = packMessage(binary.AppendVarint(b, at.eventTime), at.read)
+		}
 	}
 	return b
 }
@@ -177,9 +230,13 @@ func unpackObserved(u *unpacker, r *record, since int64) {
 		r.live.adopted = true
 	}
 	for range count >> 1 {
+		flags := u.uvarint()
 		// The names are copies, since the mark of a source may keep them for good.
-		at := position{global: u.uvarint() != 0, stream: stream{strings.Clone(u.text()), strings.Clone(u.text())}}
+		at := position{global: flags&packedGlobal != 0, stream: stream{strings.Clone(u.text()), strings.Clone(u.text())}}
 		at.major, at.minor, at.time = u.uvarint(), u.uvarint(), since+u.varint()
+		if flags&packedRead != 0 {
+			at.eventTime, at.read = u.varint(), unpackMessage(u, &statev1.ReadRecord{})
+		}
 		r.positions = positionsOf(r.positions.all(), at)
 	}
 }

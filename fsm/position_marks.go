@@ -7,6 +7,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -15,13 +16,15 @@ const (
 	MaxSourceMarks = 16_384
 	// markGroups is the number of groups into which identifiers fall. With so few, a group gives no erased identifier away.
 	markGroups = 4096
+	// anyGroup has the marks of groups for which there was no room. It counts for all identifiers.
+	anyGroup = markGroups + 1
 )
 
 // sourceMark stands for global positions that no identifier keeps any longer: it has the highest. It is immutable.
 //
 // The mark of group 0 counts for all identifiers. It takes the positions of tombstones that have expired: whatever the source
 // has before them was read long ago. Positions that must go sooner, as those of an erased instance, would hide records that
-// are still on their way. They go into the mark of the identifier's group.
+// are still on their way. They go into the mark of the identifier's group, and what that hides is counted.
 //
 // Each specification has its own marks, so that a caller cannot hide the records of one that it has no role for. A mark
 // without a specification counts for all. Only a caller with a role for all can leave one.
@@ -54,50 +57,65 @@ type sourceMarks struct {
 
 func newSourceMarks() sourceMarks { return sourceMarks{newTree((*sourceMark).less), MaxSourceMarks} }
 
-// cover reports whether the mark of a group covers a position. For one without a specification, the marks of all count.
-func (ms *sourceMarks) cover(namespace string, group uint32, p position) (covered bool) {
+// find returns the mark of a group that covers a position, or nil. For one without a specification, the marks of all count.
+func (ms *sourceMarks) find(namespace string, group uint32, p position) (found *sourceMark) {
 	if ms.tree.Len() == 0 {
-		return false
+		return nil
 	}
 	ms.tree.Ascend(&sourceMark{namespace: namespace, group: group, position: position{stream: stream{source: p.source}}}, func(m *sourceMark) bool {
 		counts := m.namespace == namespace && m.source == p.source && m.group == group
-		covered = counts && (m.spec == p.spec || m.spec == "" || p.spec == "") && m.covers(p)
-		return counts && !covered
+		if counts && (m.spec == p.spec || m.spec == "" || p.spec == "") && m.covers(p) {
+			found = m
+		}
+		return counts && found == nil
 	})
-	return covered
+	return found
 }
 
-// keep passes the global ones among the positions of an identifier into the marks of a group.
-func (ms *sourceMarks) keep(key Key, group uint32, list []position) {
+// keep passes the global ones among the positions of an identifier into the marks of a group. Of how they were read, only the mapping stays.
+func (ms *sourceMarks) keep(key Key, group uint32, list []position, level uint32) {
 	for _, p := range list {
-		if p.global {
-			ms.add(sourceMark{namespace: key.Namespace, group: group, position: p})
+		if !p.global {
+			continue
 		}
+		if p.eventTime = 0; p.read != nil {
+			p.read = &statev1.ReadRecord{Mapping: p.read.Mapping, OtherBelow: p.read.OtherBelow}
+		}
+		ms.add(sourceMark{namespace: key.Namespace, group: group, position: p}, level)
 	}
 }
 
-func (ms *sourceMarks) restore(r *statev1.SourceRecord) {
-	ms.add(sourceMark{namespace: r.GetNamespace(), group: r.GetGroup(), position: restorePosition(r.GetPassed())})
+func (ms *sourceMarks) restore(r *statev1.SourceRecord, level uint32) {
+	ms.add(sourceMark{namespace: r.GetNamespace(), group: r.GetGroup(), position: restorePosition(r.GetPassed())}, level)
 }
 
-func (ms *sourceMarks) add(m sourceMark) {
+func (ms *sourceMarks) add(m sourceMark, level uint32) {
 	if ms.raise(m); ms.tree.Len() > ms.limit {
-		ms.makeRoom()
+		ms.makeRoom(uint32(flagIf(level >= feature.Readings, anyGroup)))
 	}
 }
 
 func (ms *sourceMarks) raise(m sourceMark) {
 	if old, ok := ms.tree.Get(&m); ok {
-		if m.time = max(m.time, old.time); old.covers(m.position) {
-			m.major, m.minor = old.major, old.minor
+		lower := old.position
+		if old.covers(m.position) {
+			m.position, lower = old.position, m.position
+		}
+		m.time = max(m.time, lower.time)
+		below := lower.read.GetOtherBelow()
+		if mapping := lower.read.GetMapping(); mapping != 0 && mapping != m.read.GetMapping() {
+			below = lower.major + 1
+		}
+		if below > m.read.GetOtherBelow() {
+			m.editRead(func(read *statev1.ReadRecord) { read.OtherBelow = below })
 		}
 	}
 	ms.tree.Set(&m)
 }
 
-// makeRoom removes a tenth of the marks, the oldest first. Those of groups pass into the mark for all, which loses nothing.
+// makeRoom removes a tenth of the marks, the oldest first. Those of groups pass into a mark for all, which loses nothing.
 // Only if that is not enough, the shard forgets sources.
-func (ms *sourceMarks) makeRoom() {
+func (ms *sourceMarks) makeRoom(forAll uint32) {
 	for _, ofGroups := range [...]bool{true, false} {
 		all := ms.tree.Items()
 		slices.SortStableFunc(all, func(a, b *sourceMark) int { return cmp.Compare(a.time, b.time) })
@@ -105,11 +123,11 @@ func (ms *sourceMarks) makeRoom() {
 			if ms.tree.Len() <= ms.limit*9/10 {
 				return
 			}
-			if ofGroups != (m.group != 0) {
+			if ofGroups != (m.group != 0 && m.group != anyGroup) {
 				continue
 			}
 			if ms.tree.Delete(m); ofGroups {
-				ms.raise(sourceMark{namespace: m.namespace, position: m.position})
+				ms.raise(sourceMark{namespace: m.namespace, group: forAll, position: m.position})
 			}
 		}
 	}

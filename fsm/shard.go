@@ -389,7 +389,7 @@ func (s *Shard) expire(commands int) {
 			s.retention.forgotten = max(s.retention.forgotten, e.at)
 		}
 		s.records.expired(e)
-		s.marks.keep(r.key, 0, r.positions.all())
+		s.marks.keep(r.key, 0, r.positions.all(), s.level)
 		s.remove(r)
 		removed++
 	}

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -39,6 +40,8 @@ type StepResult struct {
 	ModelVersion uint64
 	// Held is set while the step waits for steps that it follows from. Ref has no sequence number then.
 	Held *HeldView
+	// Reading is nil unless the shard has noticed something about a step of spex ingest.
+	Reading *typesv1.ReadingResult
 	// released is a pointer so that results can be compared.
 	released *[]StepRef
 	Index    uint64
@@ -125,7 +128,11 @@ func (s *Shard) takeStep(key Key, rec *record, c *statev1.Step, req request) Res
 			return Result{Err: err}
 		}
 	}
-	return s.storeStep(rec, sp, t, req)
+	res := s.storeStep(rec, sp, t, req)
+	if rec.positions != nil && res.Err == nil && s.level >= feature.Readings {
+		s.noteShared(key)
+	}
+	return res
 }
 
 // stepRequest returns the request of a step. follows has what the shard knows of its causes.

@@ -242,7 +242,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 	case *statev1.Record_ErasedRequests:
 		b.erasedBegins.add(kind.ErasedRequests)
 	case *statev1.Record_Source:
-		b.marks.restore(kind.Source)
+		b.marks.restore(kind.Source, b.level)
 	case *statev1.Record_Report:
 		b.reports.Restore(kind.Report)
 	default:

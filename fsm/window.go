@@ -58,7 +58,7 @@ func (s *Shard) stepBody(c *statev1.Step) requests.Body {
 // PutBehind makes a step fail unless before has stored the step before it, or if both have positions, unless before was
 // read. level is the feature level of the cluster, at least LevelBehind.
 func PutBehind(step, before *statev1.Step, level uint32) {
-	if p := before.GetObservation().GetPosition(); p != nil {
+	if p := placeOf(before.GetObservation()); p != nil {
 		step.Observation.Behind = p
 		return
 	}

@@ -131,6 +131,9 @@ func validObservation(o *statev1.Observation) bool {
 			return false
 		}
 	}
+	if o.Reading != nil && len(o.Reading.ProtoReflect().GetUnknown()) > 0 {
+		return false
+	}
 	for _, text := range [...]string{o.FromState, o.Spec, o.Refused, o.Meta, o.NoMemory} {
 		if !utf8.ValidString(text) {
 			return false

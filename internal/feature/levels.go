@@ -95,6 +95,9 @@ const (
 	Ledger = 9
 	// Triage: the catalog keeps the states of deviations, and when a specification was deleted.
 	Triage = 9
+	// Readings: the steps of spex ingest say how they were read. A shard counts those that it drops, and replaces the instances of a
+	// source that is read again.
+	Readings = 9
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

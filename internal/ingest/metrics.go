@@ -14,8 +14,9 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 var (
 	recordsDesc     = describe("records_total", "Records that were read.")
 	unmatchedDesc   = describe("unmatched_records_total", "Records that no step of the mapping matched.")
-	skippedDesc     = describe("skipped_records_total", "Records that could not be mapped (bad), and steps that Spex refused (refused).", "reason")
+	skippedDesc     = describe("skipped_records_total", "Records that could not be mapped (bad), and steps that Spex refused (refused) or dropped (out_of_order, maybe_erased).", "reason")
 	stepsDesc       = describe("steps_total", "Steps that Spex has answered, by what they did.", "effect")
+	remappedDesc    = describe("other_mapping_steps_total", "Steps of records that were read before with another mapping, and count as they were mapped then.")
 	conformanceDesc = describe("judged_steps_total", "Steps that were added to histories, by their conformance.", "conformance")
 	waitingDesc     = describe("waiting_steps", "Steps that are read and not stored yet.")
 	gapsDesc        = describe("gaps_total", "How often the source had lost records before they were read.")
@@ -49,6 +50,10 @@ func (p collector) Collect(out chan<- prometheus.Metric) {
 	put(unmatchedDesc, prometheus.CounterValue, c.Unmatched)
 	put(skippedDesc, prometheus.CounterValue, c.Bad, "bad")
 	put(skippedDesc, prometheus.CounterValue, c.Refused, "refused")
+	for _, effect := range [...]client.Effect{client.EffectOutOfOrder, client.EffectMaybeErased} {
+		put(skippedDesc, prometheus.CounterValue, c.Effects[effect], Effects[effect])
+	}
+	put(remappedDesc, prometheus.CounterValue, c.OtherMapping)
 	put(gapsDesc, prometheus.CounterValue, int64(c.Source.Gaps))
 	for i, effect := range Effects {
 		put(stepsDesc, prometheus.CounterValue, c.Effects[i], effect)

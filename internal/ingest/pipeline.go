@@ -44,6 +44,8 @@ type Options struct {
 	// Cluster stores the steps, in Namespace.
 	Cluster   Cluster
 	Namespace string
+	// ReadAgain reads the source from its start, and has Spex judge its instances anew.
+	ReadAgain bool
 	// Look, in the place of Cluster, gets each step, and the source confirms nothing. Its error ends the run.
 	Look func(source.Place, *spexv1.TransitionRequest) error
 	// Specifications stand for those of a cluster, with Look.
@@ -56,9 +58,10 @@ type Pipeline struct {
 	source source.Source
 	queue  *queue
 	specs  specs
-	// clusterID is known before the source begins to read.
-	clusterID string
-	// recognised is when the cluster last had that id.
+	// destination is known before the source begins to read.
+	destination destination
+	readings    readings
+	// recognised is when the cluster was last found to be that.
 	recognised atomic.Pointer[time.Time]
 	skipped    skipped
 	// fail ends the run.
@@ -73,12 +76,16 @@ type Pipeline struct {
 
 	mu     sync.Mutex // guards the fields below
 	counts Counts
+	// gaps counts those that the source does not know of.
+	gaps int
 	// reported is set once the source has reported its status.
 	reported bool
 	// waits has, for each lane and last for the start, why it waits for Spex.
 	waits [lanes + 1]string
 	// said has when each reason to wait was last logged, in the present outage.
 	said map[typesv1.Reason]time.Time
+	// noted has the warnings of dropped.go that are in the log.
+	noted map[string]bool
 	// unlogged counts the bad records since the last one in the log.
 	unlogged int
 }
@@ -91,6 +98,13 @@ func New(o Options) (*Pipeline, error) {
 	p := &Pipeline{
 		Options: o, queue: newQueue(), mapper: o.Mapping.NewMapper(), badLog: rate.NewLimiter(rate.Every(badEvery), badBurst),
 		counts: Counts{Conformance: map[string]int64{}}, said: map[typesv1.Reason]time.Time{}, warned: map[string]bool{},
+		noted: map[string]bool{}, readings: readings{mapping: o.Mapping, spans: map[string]span{}, owed: map[string]debt{}},
+	}
+	if o.ReadAgain {
+		if o.Mapping.Source.Postgres != nil {
+			return nil, errors.New("PostgreSQL keeps no changes to read again: to move the instances to the present states of their rows, run 'spex ingest drop-slot'")
+		}
+		p.readings.again = time.Now().UnixNano()
 	}
 	p.specs = specs{cluster: o.Cluster, mapping: o.Mapping, log: o.Log, declare: p.declare, known: map[string]*typesv1.Specification{}, said: map[string]bool{}}
 	for _, def := range o.Specifications {
@@ -98,7 +112,7 @@ func New(o Options) (*Pipeline, error) {
 	}
 	options := source.Options{ReadOnly: o.Look != nil, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
 	if !options.ReadOnly {
-		options.Destination = func() string { return p.clusterID + "/" + o.Namespace }
+		options.Destination = &p.destination
 	}
 	var err error
 	p.source, err = o.Mapping.Open(options)
@@ -114,9 +128,9 @@ func (p *Pipeline) Run(ctx context.Context) error {
 		}
 		resyncer, ok := p.source.(source.Resyncer)
 		if !ok {
-			return p.readAgain()
+			return errStartAgain
 		}
-		p.Log.Warn(err.Error() + ": all rows will be read again. If this program ends before that begins, run 'spex ingest drop-slot'")
+		p.Log.Warn(err.Error() + ". All rows will be read again")
 		resyncer.Resync()
 		dropped := p.Counts().Waiting
 		p.queue = newQueue()
@@ -162,6 +176,9 @@ func (p *Pipeline) run(ctx context.Context) error {
 	}
 	flushed := sink{p}.Flush(p.failed)
 	p.warnOfUnused()
+	if p.readings.endsEarly() {
+		p.noteGap(noteEndsEarly)
+	}
 	switch cause := context.Cause(p.failed); {
 	case cause == errOtherCluster:
 		return cause
@@ -199,6 +216,7 @@ func (p sink) Put(ctx context.Context, r source.Record) error {
 		p.Log.Warn(warning, "place", mapping.PlaceOf(&r))
 	}
 	p.countRecord(len(steps), err)
+	p.readings.attach(steps, &r)
 	if ids := p.mapper.Missed(&r); len(ids) > 0 {
 		p.skipped.add(r.Position, ids...)
 	}

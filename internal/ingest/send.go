@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -54,8 +55,10 @@ func (p *Pipeline) checkCluster(ctx context.Context) error {
 		return err
 	}
 	v, err := p.Cluster.Version(ctx)
-	p.clusterID = v.GetClusterId()
-	p.recognised.Store(new(time.Now()))
+	if err == nil && p.ReadAgain && v.GetClusterFeatureLevel() < feature.Readings {
+		return fmt.Errorf("--read-again needs feature level %d: see 'spex cluster upgrade'", feature.Readings)
+	}
+	p.meet(v)
 	return err
 }
 
@@ -100,16 +103,19 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 	if len(results) != len(batch) {
 		return batch, gaveUp
 	}
-	p.countResults(results)
+	p.countResults(batch, results)
 	open = batch[:0]
-	failed := map[string]bool{}
+	failed, reused := map[string]bool{}, map[entity]source.Position{}
 	for i, result := range results {
 		if result.GetResponse() != nil {
 			continue
 		}
 		it, err := batch[i], client.ResultError(result)
 		it.step.RequestId = result.GetRequestId() // so that a step that was stored after all gets its verdict
-		switch {
+		of := entity{it.at.Stream, it.step.Id}
+		switch at, copied := reused[of]; {
+		case copied && at == it.at: // an edited mapping may give this step of a repeated event a new id
+			p.refused(it, errRepeatedEvent)
 		case failed[it.step.Id]: // it has the error of the step before it
 			open = append(open, it)
 		case gaveUp != nil:
@@ -122,12 +128,16 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 		case !slices.ContainsFunc(refusals, func(reason error) bool { return errors.Is(err, reason) }):
 			open, wait = append(open, it), err
 		default:
-			p.refused(it, err)
+			if p.refused(it, err); errors.Is(err, client.ErrRequestIDReused) {
+				reused[of] = it.at
+			}
 		}
 		failed[it.step.Id] = true
 	}
 	return open, wait
 }
+
+var errRepeatedEvent = errors.New("the id of its event was used before, for other steps")
 
 // refusals are the errors that are the fault of a record. All others pass, or an operator can mend them.
 var refusals = []error{

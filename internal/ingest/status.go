@@ -23,6 +23,7 @@ const remindEvery = time.Minute
 var Effects = [...]string{
 	client.EffectStep: "step", client.EffectBegan: "began", client.EffectAdopted: "adopted", client.EffectResynced: "resynced",
 	client.EffectUnchanged: "unchanged", client.EffectAlreadyRead: "already_read", client.EffectSkipped: "unknown", client.EffectForgotten: "forgotten",
+	client.EffectOutOfOrder: "out_of_order", client.EffectMaybeErased: "maybe_erased",
 }
 
 // Counts is what a run has done so far.
@@ -32,6 +33,10 @@ type Counts struct {
 	// Steps is the number of steps of the other records. Each is Waiting, is Refused, or has one of the Effects.
 	Steps, Waiting, Refused int64
 	Effects                 [len(Effects)]int64
+	// OtherMapping counts the steps of records that were read before with another mapping. They may never have been judged.
+	OtherMapping int64
+	// Replaced counts the instances that ReadAgain has judged anew, and Kept those that it could not.
+	Replaced, Kept int64
 	// Conformance counts the steps that this run has added to histories.
 	Conformance map[string]int64
 	// Source is the last status of the source.
@@ -45,13 +50,18 @@ func (c Counts) Deviations() int64 {
 	return c.Conformance[client.ConformanceForbidden] + c.Conformance[client.ConformanceUnclear]
 }
 
+// Dropped returns how many steps Spex has neither judged nor refused, although they may be new.
+func (c Counts) Dropped() int64 {
+	return c.Effects[client.EffectOutOfOrder] + c.Effects[client.EffectMaybeErased]
+}
+
 // Counts returns a copy of the counts.
 func (p *Pipeline) Counts() Counts {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.counts
 	c.Conformance, c.WaitsFor = maps.Clone(c.Conformance), cmp.Or(p.waits[:]...)
-	if p.Look == nil {
+	if c.Source.Gaps += p.gaps; p.Look == nil {
 		c.Waiting = c.Steps - c.Refused
 		for _, n := range c.Effects {
 			c.Waiting -= n
@@ -93,13 +103,14 @@ func (p *Pipeline) countRecord(steps int, err error) {
 	})
 }
 
-func (p *Pipeline) countResults(results []*spexv1.TransitionResult) {
+func (p *Pipeline) countResults(batch []item, results []*spexv1.TransitionResult) {
 	p.count(func(c *Counts) {
-		for _, result := range results {
+		for i, result := range results {
 			r := result.GetResponse()
 			if r == nil {
 				continue
 			}
+			p.noteDropped(&batch[i], r)
 			effect := r.Effect
 			if int(effect) >= len(c.Effects) || effect < 0 { // of a later release
 				effect = client.EffectStep
@@ -167,7 +178,7 @@ func (p *Pipeline) watch(ctx context.Context) {
 		}
 		if time.Since(logged) >= progressEvery && (c.Records != last.Records || c.Waiting != last.Waiting) {
 			logged, last = time.Now(), c
-			args := []any{"records", c.Records, "steps", c.Steps, "waiting", c.Waiting, "deviations", c.Deviations(), "skipped", c.Bad + c.Refused}
+			args := []any{"records", c.Records, "steps", c.Steps, "waiting", c.Waiting, "deviations", c.Deviations(), "skipped", c.Bad + c.Refused + c.Dropped()}
 			if c.Source.LagUnit != "" {
 				args = append(args, "lag_"+string(c.Source.LagUnit), c.Source.Lag)
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
 // Reasons for which a group is not recovered. Test them with errors.Is.
@@ -47,7 +48,7 @@ func (g *Group) Recover(dry bool) (*Recovery, error) {
 	if err != nil || dry {
 		return r, err
 	}
-	if err := g.stable.SetUint64(raftTermKey, r.Term); err != nil {
+	if err := errors.Join(g.stable.SetUint64(recoveredKey, uint64(time.Now().UnixNano())), g.stable.SetUint64(raftTermKey, r.Term)); err != nil {
 		return nil, fmt.Errorf("recover group %d: %w", g.id, err)
 	}
 	conf := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: self.ID, Address: self.Address}}}
@@ -57,6 +58,18 @@ func (g *Group) Recover(dry bool) (*Recovery, error) {
 		return nil, fmt.Errorf("recover group %d: %w", g.id, err)
 	}
 	return r, nil
+}
+
+// recoveredKey has the time of the last call of Recover.
+var recoveredKey = []byte("SpexRecovered")
+
+// Recovered returns when this replica was last recovered, in Unix nanoseconds, or 0.
+func (g *Group) Recovered() (int64, error) {
+	at, err := g.stable.GetUint64(recoveredKey)
+	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
+		return 0, nil
+	}
+	return int64(at), err
 }
 
 func (g *Group) planRecovery() (*Recovery, raft.Server, error) {

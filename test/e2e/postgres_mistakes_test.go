@@ -127,3 +127,34 @@ func TestPostgresAfterARestoreOfSpex(t *testing.T) {
 		t.Error(ingest.output())
 	}
 }
+
+// An ingest that was away during the restore closes the gap too, and only once.
+func TestPostgresStartsAfterARestoreOfSpex(t *testing.T) {
+	d := startDatabase(t)
+	d.setUpOrders(map[string]string{"orders.yaml": `{spec: order, id: e.after.id, state: e.after.status}`})
+	ingest := d.shell("spex ingest orders.yaml")
+	d.settle()
+	d.finish("spex backup create backups", 0)
+	d.sql("update orders set status = 'paid' where id = 1; delete from orders where id = 2")
+	d.settle()
+	ingest.end(syscall.SIGTERM)
+
+	node := d.spex.nodes[0]
+	d.spex.kill(node)
+	if err := os.RemoveAll(node.dir); err != nil {
+		t.Fatal(err)
+	}
+	node.args = append(node.args, "--await-restore")
+	d.spex.start(node)
+	d.spex.awaitReady(node, time.Minute)
+	d.finish("spex restore backups", 0)
+	ingest = d.shell("spex ingest orders.yaml")
+	d.await("the gap to be closed", func() bool { return strings.Contains(ingest.output(), "the gap is closed") })
+	ingest.end(syscall.SIGTERM)
+	d.sql("update orders set status = 'shipped' where id = 1")
+	ingest = d.shell("spex ingest orders.yaml")
+	d.wantHistories("map[1:[unpaid paid shipped] 3:[unpaid]]")
+	if ingest.end(syscall.SIGTERM); strings.Contains(ingest.output(), "gap") {
+		t.Error(ingest.output())
+	}
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // TestRecoverFromOneDisk: two of three disks are lost. `spex recover` makes the third node the only
@@ -68,6 +69,29 @@ func TestRecoverFromOneDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer alone.Close()
+	// A run of spex ingest that knows nothing of the recovery must not move positions past lost steps.
+	ingested := func(recovered int64) error {
+		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+		defer cancel()
+		results, err := alone.TransitionBatch(ctx, []*spexv1.TransitionRequest{{
+			Id: "read", Spec: "order", Begins: true, Position: &typesv1.Position{Source: "m/f"}, Reading: &typesv1.Reading{Mapping: 1, Recovered: recovered},
+		}})
+		if err != nil {
+			return err
+		}
+		return client.ResultError(results[0])
+	}
+	if ingested(0) == nil {
+		t.Error("the step of a run from before the recovery is stored")
+	}
+	for limit := time.Now().Add(time.Minute); ; <-time.After(50 * time.Millisecond) {
+		// The shards were recovered one after another, and each tells the catalog by itself.
+		if v, err := alone.Version(context.Background()); err == nil && v.Recovered != 0 && ingested(v.Recovered) == nil {
+			break
+		} else if time.Now().After(limit) {
+			t.Fatalf("no step of a later run is stored: %v, %v", v, err)
+		}
+	}
 	for i := range instances {
 		id := fmt.Sprintf("order-%d", i)
 		if _, err := alone.Get(context.Background(), id); err != nil {

@@ -93,7 +93,7 @@ func (s *apiServer) takeSteps(ctx context.Context, method string, steps []*batch
 			if st.Err != nil && !whole {
 				caller.Refused(method, fsm.ErrorFromDetail(st.Err))
 			}
-			if st.Response.GetEffect() == typesv1.Effect_EFFECT_FORGOTTEN { // also by a retry: the first attempt may have no record
+			if st.Response.GetEffect() == typesv1.Effect_EFFECT_FORGOTTEN || len(st.Response.GetReading().GetReplaced()) > 0 { // also by a retry: the first attempt may have no record
 				caller.Deleted(st.Response.GetNamespace(), st.Response.GetId())
 			}
 		}

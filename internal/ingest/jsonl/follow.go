@@ -57,7 +57,7 @@ type follower struct {
 
 func follow(ctx context.Context, r *reader, dir string, ids *positions, sink source.Sink) error {
 	f := &follower{reader: r, ids: ids, sink: sink, path: cursorPath(dir, r.File)}
-	if err := f.begin(); err != nil {
+	if err := f.begin(ctx); err != nil {
 		return err
 	}
 	var keeping sync.WaitGroup
@@ -78,22 +78,32 @@ func follow(ctx context.Context, r *reader, dir string, ids *positions, sink sou
 }
 
 // begin finds the cursor of the last run.
-func (f *follower) begin() error {
+func (f *follower) begin(ctx context.Context) error {
 	c, err := loadCursor(f.path)
 	if err != nil {
 		return err
 	}
 	if !f.ReadOnly {
-		f.cursor.Destination = f.Destination()
+		f.cursor.Destination = f.Destination.String()
 	}
-	first := c == nil || c.Destination != f.cursor.Destination
-	if !first {
+	standing := f.standing(c)
+	first, back := standing != source.Same, standing == source.Behind || standing == source.Again
+	if c == nil {
+		if err := doubt(ctx, f.ids.plain.dir, f.sink); err != nil {
+			return err
+		}
+	} else if back {
+		f.cursor.RotatedAs = c.RotatedAs
+	} else if !first {
 		f.cursor, f.saved = *c, *c
 	}
 	if isPattern(f.File) {
 		f.order, err = newFileSet(f)
 	} else {
 		f.order, err = newChain(f, first)
+	}
+	if back && err == nil {
+		err = f.goBack(standing == source.Behind)
 	}
 	if first && err == nil {
 		f.stored.Store(new(f.cursor))

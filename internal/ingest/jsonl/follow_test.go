@@ -221,7 +221,7 @@ func TestRestartGoesOnBehindWhatIsStored(t *testing.T) {
 		}
 		// Another cluster has nothing yet.
 		w.stop()
-		w.store, w.options.Destination = newStore(), func() string { return "other/default" }
+		w.store, w.options.Destination = newStore(), into{"cluster/other", source.Elsewhere}
 		w.restart()
 		w.check(0)
 	})

@@ -78,6 +78,9 @@ func (r *reader) Read(ctx context.Context, sink source.Sink) error {
 	if r.Follow {
 		return follow(ctx, r, dir, ids, sink)
 	}
+	if err := doubt(ctx, dir, sink); err != nil {
+		return err
+	}
 	if !isPattern(r.File) {
 		return r.readOnce(ctx, r.File, ids, sink)
 	}

@@ -78,9 +78,24 @@ func (s *store) Mark(stored func()) {
 func (s *store) Flush(context.Context) error { return nil }
 func (s *store) Report(st source.Status)     { s.with(func() { s.status = st }) }
 
+// into is a destination that has one standing for all other names.
+type into struct {
+	name   string
+	others source.Standing
+}
+
+func (d into) String() string { return d.name }
+
+func (d into) Since(earlier string) source.Standing {
+	if earlier == d.name {
+		return source.Same
+	}
+	return d.others
+}
+
 func options(in io.Reader) source.Options {
 	return source.Options{
-		Name: "m", Stdin: in, Log: slog.New(slog.DiscardHandler), Getenv: func(string) string { return "" }, Destination: func() string { return "cluster/default" },
+		Name: "m", Stdin: in, Log: slog.New(slog.DiscardHandler), Getenv: func(string) string { return "" }, Destination: into{"cluster/default", source.Elsewhere},
 	}
 }
 

@@ -36,6 +36,8 @@ type reader struct {
 	log        *slog.Logger
 	connection []kgo.Opt
 	open       opener
+	// destination is nil with readOnly.
+	destination source.Destination
 	// pace is the pause between two commits, and between two looks at the topics and the lag. The
 	// other pauses follow from it.
 	pace time.Duration
@@ -62,7 +64,7 @@ func New(c Config, o source.Options) (source.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &reader{config: c, since: since, readOnly: o.ReadOnly, log: o.Log, connection: slices.Clip(opts), open: open, pace: defaultPace}, nil
+	return &reader{config: c, since: since, readOnly: o.ReadOnly, log: o.Log, connection: slices.Clip(opts), open: open, destination: o.Destination, pace: defaultPace}, nil
 }
 
 // Read implements source.Source. A refusal by the brokers ends it only until reading has worked

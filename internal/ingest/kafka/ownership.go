@@ -11,11 +11,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/spexio/spex/internal/ingest/source"
 )
 
 // commitNote, followed by the id of the topic, is the metadata of a commit. Before Kafka 4.2 a commit
 // names its topic only by name, so it can land on the successor of a deleted topic.
 const commitNote = "spex topic "
+
+// destinationNote takes the place of commitNote, and has a line with the destination after the id. Earlier releases ignore it.
+const destinationNote = "spex ingest of topic "
 
 // A partition is one for as long as this copy owns it. If it is assigned again, it is another, so
 // that late marks cannot move it.
@@ -24,6 +29,8 @@ type partition struct {
 	// Records before next are in the sink, those before stored are in Spex, and those before
 	// committed are confirmed to Kafka. Each is -1 until it is known.
 	next, stored, committed atomic.Int64
+	// behind is set until the first fetch if the partition is read again for records that Spex may have lost.
+	behind atomic.Bool
 }
 
 // ownership has the partitions of one session, and commits their offsets. It is safe for
@@ -32,6 +39,9 @@ type ownership struct {
 	group  string
 	topics map[string]topic
 	health *health
+	// destination is nil in a session without a group. start is where a partition begins that has no commit.
+	destination source.Destination
+	start       kgo.Offset
 	// changed gets a value when the partitions or the membership have changed.
 	changed chan struct{}
 	// committing is held for a commit, so that none is under way when partitions are given up.
@@ -40,8 +50,8 @@ type ownership struct {
 	// mu guards the fields below.
 	mu         sync.Mutex
 	partitions map[partitionID]*partition
-	// stale has the partitions whose commit was for a deleted topic.
-	stale  map[partitionID]bool
+	// stale has where the partitions begin whose commit does not count.
+	stale  map[partitionID]kgo.Offset
 	joined bool
 	// groupErr says why this copy is not in the group.
 	groupErr error
@@ -49,9 +59,9 @@ type ownership struct {
 	settled chan struct{}
 }
 
-func newOwnership(group string, topics map[string]topic, h *health) *ownership {
-	o := &ownership{group: group, topics: topics, health: h, changed: make(chan struct{}, 1),
-		partitions: map[partitionID]*partition{}, stale: map[partitionID]bool{}, settled: make(chan struct{})}
+func newOwnership(r *reader, topics map[string]topic, h *health) *ownership {
+	o := &ownership{group: r.config.Group, topics: topics, health: h, destination: r.destination, start: r.start(), changed: make(chan struct{}, 1),
+		partitions: map[partitionID]*partition{}, stale: map[partitionID]kgo.Offset{}, settled: make(chan struct{})}
 	close(o.settled)
 	return o
 }
@@ -114,25 +124,47 @@ func (o *ownership) fetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetF
 
 func (o *ownership) resume(topic string, commits []kmsg.OffsetFetchResponseGroupTopicPartition) {
 	for _, commit := range commits {
-		id, offset := partitionID{topic, commit.Partition}, commit.Offset
-		if was, ours := strings.CutPrefix(orEmpty(commit.Metadata), commitNote); ours && was != o.topics[topic].id {
-			o.health.gap("the committed offset is of a deleted topic, and the partition is read from its start", "topic", topic, "partition", id.number)
-			offset = -1
-			o.mu.Lock()
-			o.stale[id] = true
-			o.mu.Unlock()
+		id := partitionID{topic, commit.Partition}
+		p, standing := o.partition(id), source.Same
+		was, ours := strings.CutPrefix(orEmpty(commit.Metadata), commitNote)
+		if !ours {
+			was, ours = strings.CutPrefix(was, destinationNote)
 		}
-		o.partition(id).begin(offset)
+		was, earlier, _ := strings.Cut(was, "\n")
+		if o.destination != nil && commit.Offset >= 0 {
+			standing = o.destination.Since(earlier)
+		}
+		switch {
+		case ours && was != o.topics[topic].id:
+			o.health.gap("the committed offset is of a deleted topic, and the partition is read from its start", "topic", topic, "partition", id.number)
+			o.goBack(id, kgo.NewOffset().AtStart())
+		case standing == source.Again:
+			o.goBack(id, o.start)
+		case standing == source.Behind && ours: // any other offset is an operator's choice
+			o.health.log.Warn("Spex was restored, recovered or replaced, and may lack steps: the partition is read again", "topic", topic, "partition", id.number)
+			o.goBack(id, o.start)
+			p.behind.Store(true)
+		default:
+			p.begin(commit.Offset)
+		}
 	}
+}
+
+// goBack makes a partition begin at another offset than the committed one.
+func (o *ownership) goBack(id partitionID, to kgo.Offset) {
+	o.partition(id).begin(-1)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.stale[id] = to
 }
 
 // adjust, which is called after fetched, replaces the stale offsets.
 func (o *ownership) adjust(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for id := range o.stale {
+	for id, to := range o.stale {
 		if _, ok := offsets[id.topic][id.number]; ok {
-			offsets[id.topic][id.number] = kgo.NewOffset().AtStart()
+			offsets[id.topic][id.number] = to
 		}
 	}
 	clear(o.stale)
@@ -264,6 +296,9 @@ func (o *ownership) commit(ctx context.Context, client *kgo.Client) error {
 func (o *ownership) annotate(req *kmsg.OffsetCommitRequest) error {
 	for _, t := range req.Topics {
 		note := commitNote + o.topics[t.Topic].id
+		if o.destination != nil {
+			note = destinationNote + o.topics[t.Topic].id + "\n" + o.destination.String()
+		}
 		for i := range t.Partitions {
 			t.Partitions[i].Metadata = &note
 		}

@@ -41,7 +41,7 @@ type session struct {
 
 // run reads until there is an error, and commits what is stored by then.
 func (s *session) run(outer context.Context) error {
-	s.owned, s.keyless = newOwnership(s.config.Group, s.topics, s.health), map[string]bool{}
+	s.owned, s.keyless = newOwnership(s.reader, s.topics, s.health), map[string]bool{}
 	life, kill := context.WithCancel(context.WithoutCancel(outer))
 	defer kill()
 	var err error
@@ -66,15 +66,19 @@ func (s *session) run(outer context.Context) error {
 	return context.Cause(ctx)
 }
 
-func (s *session) options(life context.Context) []kgo.Opt {
-	start := kgo.NewOffset().AtStart()
-	if !s.since.IsZero() {
-		start = kgo.NewOffset().AfterMilli(s.since.UnixMilli())
+// start returns where a partition begins for which nothing is committed.
+func (r *reader) start() kgo.Offset {
+	if r.since.IsZero() {
+		return kgo.NewOffset().AtStart()
 	}
+	return kgo.NewOffset().AfterMilli(r.since.UnixMilli())
+}
+
+func (s *session) options(life context.Context) []kgo.Opt {
 	opts := append(s.connection,
 		kgo.WithContext(life),
 		kgo.ConsumeTopics(slices.Collect(maps.Keys(s.topics))...),
-		kgo.ConsumeStartOffset(start),
+		kgo.ConsumeStartOffset(s.start()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		// The marker that ends a transaction has an offset. Unless that is committed too, a lag remains.
@@ -149,6 +153,8 @@ func (s *session) take(ctx context.Context, topic string, fetched kgo.FetchParti
 	p := s.owned.partition(partitionID{topic, fetched.Partition})
 	// Compaction and aborted transactions leave holes too, but they do not move the start of the log.
 	switch next, first := p.next.Load(), fetched.Records[0].Offset; {
+	case p.behind.Swap(false) && fetched.LogStartOffset > 0 && (s.since.IsZero() || first <= fetched.LogStartOffset):
+		s.health.gap("Kafka has removed the oldest records, and Spex may have lost some of them", "topic", topic, "partition", fetched.Partition, "first_offset", first)
 	case next >= 0 && first > next && fetched.LogStartOffset > next:
 		s.health.gap("Kafka removed records before they were read: lengthen the retention of the topic",
 			"topic", topic, "partition", fetched.Partition, "from_offset", next, "records", fetched.LogStartOffset-next)

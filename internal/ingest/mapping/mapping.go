@@ -23,6 +23,10 @@ type Mapping struct {
 	OnDelete OnDelete
 	// StopOnBadRecord ends a run at the first record that cannot be mapped or that Spex refuses.
 	StopOnBadRecord bool
+	// ClockSkew says when a record is out of order.
+	ClockSkew ClockSkew
+	// Checksum stands for all that decides which steps a record is. It is not 0.
+	Checksum uint32
 
 	// notation is what the mapping says about times and amounts.
 	notation             eventlog.Notation

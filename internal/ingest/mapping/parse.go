@@ -21,7 +21,7 @@ import (
 const MaxBytes = 1 << 20
 
 var (
-	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark"}
+	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew"}
 	stepKeys    = []string{"spec", "when", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta"}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
@@ -69,7 +69,7 @@ func syntaxHint(text []byte) string {
 }
 
 func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
-	m := &Mapping{Unknown: Adopt}
+	m := &Mapping{Unknown: Adopt, ClockSkew: defaultClockSkew}
 	err := p.entries("a mapping", root, mappingKeys, func(key, value *yaml.Node) (err error) {
 		var word string
 		switch key.Value {
@@ -88,6 +88,8 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 		case "on_delete":
 			m.onDeleteAt = p.place(key)
 			m.OnDelete, err = p.onDelete(value)
+		case "clock_skew":
+			m.ClockSkew, err = p.clockSkew(value)
 		case "on_bad_record":
 			word, err = p.oneOf("on_bad_record", value, "skip", "stop")
 			m.StopOnBadRecord = word == "stop"
@@ -110,6 +112,7 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 	case m.Steps == nil:
 		return nil, p.fail(root, "steps is missing", stepsExample)
 	}
+	m.Checksum = checksum(root)
 	return m, nil
 }
 

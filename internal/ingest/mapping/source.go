@@ -29,6 +29,11 @@ func (s Source) open(o source.Options) (source.Source, error) {
 // Ends reports whether the input has an end.
 func (s Source) Ends() bool { return s.JSONL != nil && !s.JSONL.Follow }
 
+// OfRows reports whether the records are changes of rows in the order of their commits, which counts whatever their times.
+func (s Source) OfRows() bool {
+	return s.Postgres != nil || s.Kafka != nil && s.Kafka.Envelope == "debezium"
+}
+
 // Open returns the source of the mapping, which has not read anything yet. It sets the name and the fields in o.
 func (m *Mapping) Open(o source.Options) (source.Source, error) {
 	o.Name, o.Fields = m.Name, m.paths()

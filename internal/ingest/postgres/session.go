@@ -79,6 +79,13 @@ func (s *session) usableSlot(ctx context.Context) (slot, error) {
 	if err != nil {
 		return slot{}, err
 	}
+	if witness, ok := s.sink.(source.Witness); ok && len(slots) > 0 && !s.hadSlot {
+		if behind, err := witness.Behind(ctx); err != nil {
+			return slot{}, ofSink(ctx, err)
+		} else if behind {
+			s.Resync()
+		}
+	}
 	var usable slot
 	for _, sl := range slots {
 		if usable.Name == "" && !sl.Lost && s.restored.IsZero() {
@@ -96,7 +103,7 @@ func (s *session) usableSlot(ctx context.Context) (slot, error) {
 		reason, lost = "the server gave it up, as it does beyond max_slot_wal_keep_size", true
 	}
 	if !s.restored.IsZero() {
-		reason, lost, s.restored = "Spex is another cluster now, which may lack changes that the slot no longer has", true, time.Time{}
+		reason, lost, s.restored = "Spex is another cluster now, or was recovered, and may lack changes that the slot no longer has", true, time.Time{}
 	}
 	if inventory, ok := s.sink.(source.Inventory); ok && !lost {
 		if lost, err = inventory.Known(ctx); err != nil {

@@ -42,9 +42,8 @@ type Options struct {
 	Getenv func(name string) string
 	// Stdin is the standard input of the command.
 	Stdin io.Reader
-	// Destination names the cluster and namespace that the steps go to. It may be called once
-	// Read has begun, and is nil with ReadOnly.
-	Destination func() string
+	// Destination may be used once Read has begun, and is nil with ReadOnly.
+	Destination Destination
 	// Log takes what an operator should know. It must get no secret.
 	Log *slog.Logger
 }

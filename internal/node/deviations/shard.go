@@ -35,7 +35,11 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 		resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.Upgrade})
 	}
 	for _, e := range entries {
-		switch {
+		switch why, dropped := e.Dropped(); {
+		case dropped:
+			if !(Decisions{catalog}).DeletedSince(fsm.SpecKey{Namespace: e.Namespace, Name: e.Spec}, time.Unix(0, e.Last)) || e.Count == 0 {
+				resp.BlindSpots = append(resp.BlindSpots, droppedSteps(e, why))
+			}
 		case req.GetSpecVersion() != 0 && req.GetSpecVersion() != e.Version:
 		case e.Kind != ledger.Unchecked:
 			resp.List = append(resp.List, r.part(e))
@@ -49,6 +53,19 @@ func OfShard(shard *fsm.Shard, catalog *fsm.Catalog, req *spexv1.ListDeviationsR
 	resp.BlindSpots = append(resp.BlindSpots, r.countInstances(catalog, states)...)
 	resp.Checked = slices.Collect(maps.Values(r.checked))
 	return resp
+}
+
+// droppedSteps returns the part of a blind spot that an entry has, as package triage adds it up.
+func droppedSteps(e *ledger.Entry, why typesv1.Effect) *spexv1.BlindSpot {
+	b := &spexv1.BlindSpot{Kind: triage.MaybeErased, Spec: e.Spec, Total: e.Count, Count: e.Withdrawn, Example: &spexv1.Occurrence{Time: triage.Timestamp(e.Last)}}
+	if why == typesv1.Effect_EFFECT_OUT_OF_ORDER {
+		b.Kind = triage.OutOfOrder
+	}
+	if len(e.Recent) > 0 {
+		b.Example.Instance, b.Example.EventTime = e.Recent[0].GetStep().GetKey().GetId(), happened(e.Recent[0])
+		b.Example.Explanation = fmt.Sprintf("The last one was of %q.", b.Example.Instance)
+	}
+	return b
 }
 
 // reader reads a shard for one request.

@@ -26,6 +26,8 @@ const (
 	Learning      = "learning"
 	Pending       = "pending"
 	Held          = "held"
+	OutOfOrder    = "out_of_order"
+	MaybeErased   = "maybe_erased"
 	ShardSilent   = "shard"
 	Truncated     = "truncated"
 	Upgrade       = "upgrade"
@@ -87,6 +89,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 		if c.Pending > 0 {
 			add(Pending, c.Spec, c.Pending, "Not judged yet: %s.", wording.Count(c.Pending, "step")).Where = "awaiting > 0"
 		}
+		list = append(list, f.droppedSteps(c.Spec, req)...)
 		if newest.Number == 0 || f.Uncounted {
 			continue
 		}

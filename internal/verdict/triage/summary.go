@@ -144,6 +144,10 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "step") + " not judged yet"
 		case Held:
 			clause = wording.Count(count, "step") + " held"
+		case OutOfOrder:
+			clause = wording.Count(count, "step") + " dropped as out of order"
+		case MaybeErased:
+			clause = wording.Count(count, "step") + " dropped as perhaps erased"
 		case ShardSilent:
 			clause = wording.Count(count, "shard") + " did not respond"
 		case Upgrade:

@@ -8,7 +8,7 @@ import spexv1 "github.com/spexio/spex/proto/spex/v1"
 func Observed(r *spexv1.TransitionRequest) bool {
 	return r.GetAction() == "" && r.GetToState() != "" || r.GetFromState() != "" || r.GetPosition() != nil || r.GetSpec() != "" ||
 		r.GetAdopt() || r.GetSkipUnknown() || Standalone(r) ||
-		r.GetSpecVersion() != 0 || len(r.GetMeta()) > 0 || r.GetEventClock() || r.GetMinCatalogIndex() != 0
+		r.GetSpecVersion() != 0 || len(r.GetMeta()) > 0 || r.GetEventClock() || r.GetMinCatalogIndex() != 0 || r.GetReading() != nil
 }
 
 // MayBegin reports whether a step begins its instance if that is unknown.

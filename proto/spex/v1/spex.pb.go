@@ -954,8 +954,10 @@ type TransitionRequest struct {
 	Meta            map[string]string `protobuf:"bytes,610,rep,name=meta,proto3" json:"meta,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	EventClock      bool              `protobuf:"varint,611,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	MinCatalogIndex uint64            `protobuf:"varint,612,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For spex ingest. It needs position, and feature level 9.
+	Reading       *v1.Reading `protobuf:"bytes,613,opt,name=reading,proto3" json:"reading,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TransitionRequest) Reset() {
@@ -1154,6 +1156,13 @@ func (x *TransitionRequest) GetMinCatalogIndex() uint64 {
 		return x.MinCatalogIndex
 	}
 	return 0
+}
+
+func (x *TransitionRequest) GetReading() *v1.Reading {
+	if x != nil {
+		return x.Reading
+	}
+	return nil
 }
 
 // HeldStep is a stored step that waits for the steps that it follows from.
@@ -1419,8 +1428,10 @@ type StepResponse struct {
 	Findings       []*v1.Finding `protobuf:"bytes,502,rep,name=findings,proto3" json:"findings,omitempty"`
 	// What the request did. A duplicate has the effect of the first request. But a request with a position that stored no step
 	// may have EFFECT_ALREADY_READ the second time.
-	Effect        v1.Effect   `protobuf:"varint,600,opt,name=effect,proto3,enum=spex.types.v1.Effect" json:"effect,omitempty"`
-	Kind          v1.StepKind `protobuf:"varint,601,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
+	Effect v1.Effect   `protobuf:"varint,600,opt,name=effect,proto3,enum=spex.types.v1.Effect" json:"effect,omitempty"`
+	Kind   v1.StepKind `protobuf:"varint,601,opt,name=kind,proto3,enum=spex.types.v1.StepKind" json:"kind,omitempty"`
+	// Unset if there is nothing to say.
+	Reading       *v1.ReadingResult `protobuf:"bytes,602,opt,name=reading,proto3" json:"reading,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1663,6 +1674,13 @@ func (x *StepResponse) GetKind() v1.StepKind {
 		return x.Kind
 	}
 	return v1.StepKind(0)
+}
+
+func (x *StepResponse) GetReading() *v1.ReadingResult {
+	if x != nil {
+		return x.Reading
+	}
+	return nil
 }
 
 type TransitionBatchRequest struct {
@@ -2410,7 +2428,9 @@ type Instance struct {
 	// The instance was first seen in the middle of its life.
 	Adopted bool `protobuf:"varint,600,opt,name=adopted,proto3" json:"adopted,omitempty"`
 	// The last position of each source, the one that moved last at the end. Lists of instances have only the last four.
-	Positions     []*v1.Position `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
+	Positions []*v1.Position `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
+	// When each of the positions was read.
+	PositionTimes []*timestamppb.Timestamp `protobuf:"bytes,602,rep,name=position_times,json=positionTimes,proto3" json:"position_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2637,6 +2657,13 @@ func (x *Instance) GetAdopted() bool {
 func (x *Instance) GetPositions() []*v1.Position {
 	if x != nil {
 		return x.Positions
+	}
+	return nil
+}
+
+func (x *Instance) GetPositionTimes() []*timestamppb.Timestamp {
+	if x != nil {
+		return x.PositionTimes
 	}
 	return nil
 }
@@ -6114,7 +6141,7 @@ func (x *Checked) GetExisting() uint64 {
 type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "older_version", "no_steps", "learning", "pending",
-	// "held", "shard", "truncated" or "upgrade". There may be more.
+	// "held", "out_of_order", "maybe_erased", "shard", "truncated" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -9172,7 +9199,12 @@ type GetVersionResponse struct {
 	// The cluster of the node; empty until the node has joined one, and from earlier releases.
 	ClusterId string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// A restore into the cluster is complete: it takes the place of another cluster.
-	Restored      bool `protobuf:"varint,5,opt,name=restored,proto3" json:"restored,omitempty"`
+	Restored bool `protobuf:"varint,5,opt,name=restored,proto3" json:"restored,omitempty"`
+	// The feature level that the cluster has begun; feature_level is the highest that this node knows.
+	ClusterFeatureLevel uint32 `protobuf:"varint,6,opt,name=cluster_feature_level,json=clusterFeatureLevel,proto3" json:"cluster_feature_level,omitempty"`
+	// The time of the restored backup, and that of the last `spex recover` of a shard, in Unix nanoseconds. Each is 0 if there was none.
+	RestoredTo    int64 `protobuf:"varint,7,opt,name=restored_to,json=restoredTo,proto3" json:"restored_to,omitempty"`
+	Recovered     int64 `protobuf:"varint,8,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9240,6 +9272,27 @@ func (x *GetVersionResponse) GetRestored() bool {
 		return x.Restored
 	}
 	return false
+}
+
+func (x *GetVersionResponse) GetClusterFeatureLevel() uint32 {
+	if x != nil {
+		return x.ClusterFeatureLevel
+	}
+	return 0
+}
+
+func (x *GetVersionResponse) GetRestoredTo() int64 {
+	if x != nil {
+		return x.RestoredTo
+	}
+	return 0
+}
+
+func (x *GetVersionResponse) GetRecovered() int64 {
+	if x != nil {
+		return x.Recovered
+	}
+	return 0
 }
 
 // ClusterSettings limit the past data that the cluster keeps, and say whether it splits shards by itself.
@@ -10499,7 +10552,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11min_catalog_index\x18\b \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd1\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\b\n" +
 	"\x11TransitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -10529,7 +10582,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04meta\x18\xe2\x04 \x03(\v2$.spex.v1.TransitionRequest.MetaEntryR\x04meta\x12 \n" +
 	"\vevent_clock\x18\xe3\x04 \x01(\bR\n" +
 	"eventClock\x12+\n" +
-	"\x11min_catalog_index\x18\xe4\x04 \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
+	"\x11min_catalog_index\x18\xe4\x04 \x01(\x04R\x0fminCatalogIndex\x121\n" +
+	"\areading\x18\xe5\x04 \x01(\v2\x16.spex.types.v1.ReadingR\areading\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
@@ -10560,7 +10614,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"event_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x127\n" +
 	"\tlost_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blostTime\x121\n" +
 	"\x06reason\x18\a \x01(\x0e2\x19.spex.types.v1.LossReasonR\x06reason\x12 \n" +
-	"\vexplanation\x18\b \x01(\tR\vexplanation\"\xfd\b\n" +
+	"\vexplanation\x18\b \x01(\tR\vexplanation\"\xb6\t\n" +
 	"\fStepResponse\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -10594,7 +10648,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0funchecked_rules\x18\xf5\x03 \x03(\tR\x0euncheckedRules\x123\n" +
 	"\bfindings\x18\xf6\x03 \x03(\v2\x16.spex.types.v1.FindingR\bfindings\x12.\n" +
 	"\x06effect\x18\xd8\x04 \x01(\x0e2\x15.spex.types.v1.EffectR\x06effect\x12,\n" +
-	"\x04kind\x18\xd9\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\x1a7\n" +
+	"\x04kind\x18\xd9\x04 \x01(\x0e2\x17.spex.types.v1.StepKindR\x04kind\x127\n" +
+	"\areading\x18\xda\x04 \x01(\v2\x1c.spex.types.v1.ReadingResultR\areading\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
@@ -10640,7 +10695,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xd7\b\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\x9b\t\n" +
 	"\bInstance\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -10673,7 +10728,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x0funchecked_rules\x18\xf6\x03 \x03(\tR\x0euncheckedRules\x121\n" +
 	"\bexpected\x18\xf7\x03 \x03(\v2\x14.spex.v1.ExpectationR\bexpected\x12\x19\n" +
 	"\aadopted\x18\xd8\x04 \x01(\bR\aadopted\x126\n" +
-	"\tpositions\x18\xd9\x04 \x03(\v2\x17.spex.types.v1.PositionR\tpositions\x1a7\n" +
+	"\tpositions\x18\xd9\x04 \x03(\v2\x17.spex.types.v1.PositionR\tpositions\x12B\n" +
+	"\x0eposition_times\x18\xda\x04 \x03(\v2\x1a.google.protobuf.TimestampR\rpositionTimes\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x01\n" +
@@ -11283,7 +11339,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x18\n" +
 	"\acommand\x18\x03 \x01(\tR\acommand\x12\x1c\n" +
 	"\tautomatic\x18\x04 \x01(\bR\tautomatic\"\x13\n" +
-	"\x11GetVersionRequest\"\xad\x01\n" +
+	"\x11GetVersionRequest\"\xa0\x02\n" +
 	"\x12GetVersionResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12#\n" +
 	"\rfeature_level\x18\x02 \x01(\rR\ffeatureLevel\x12\x1d\n" +
@@ -11291,7 +11347,11 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"go_version\x18\x03 \x01(\tR\tgoVersion\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x12\x1a\n" +
-	"\brestored\x18\x05 \x01(\bR\brestored\"\xe3\x01\n" +
+	"\brestored\x18\x05 \x01(\bR\brestored\x122\n" +
+	"\x15cluster_feature_level\x18\x06 \x01(\rR\x13clusterFeatureLevel\x12\x1f\n" +
+	"\vrestored_to\x18\a \x01(\x03R\n" +
+	"restoredTo\x12\x1c\n" +
+	"\trecovered\x18\b \x01(\x03R\trecovered\"\xe3\x01\n" +
 	"\x0fClusterSettings\x12)\n" +
 	"\x10report_retention\x18n \x01(\x04R\x0freportRetention\x12@\n" +
 	"\x0erequest_window\x18o \x01(\v2\x19.google.protobuf.DurationR\rrequestWindow\x12\x1e\n" +
@@ -11620,27 +11680,29 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	nil,                                  // 127: spex.v1.Checked.OverdueEntry
 	(*timestamppb.Timestamp)(nil),        // 128: google.protobuf.Timestamp
 	(*v1.Position)(nil),                  // 129: spex.types.v1.Position
-	(v1.LossReason)(0),                   // 130: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 131: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 132: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 133: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 134: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 135: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 136: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 137: spex.types.v1.StepKind
-	(*v1.ErrorDetail)(nil),               // 138: spex.types.v1.ErrorDetail
-	(v1.ModelMode)(0),                    // 139: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 140: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 141: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 142: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 143: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 144: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 145: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 146: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 147: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 148: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 149: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 150: spex.types.v1.Notifications
+	(*v1.Reading)(nil),                   // 130: spex.types.v1.Reading
+	(v1.LossReason)(0),                   // 131: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 132: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 133: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 134: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 135: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 136: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 137: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 138: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 139: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 140: spex.types.v1.ErrorDetail
+	(v1.ModelMode)(0),                    // 141: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 142: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 143: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 144: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 145: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 146: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 147: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 148: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 149: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 150: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 151: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 152: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
 	119, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
@@ -11651,280 +11713,283 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	128, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
 	129, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
 	122, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	128, // 8: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	128, // 9: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	128, // 10: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	123, // 11: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	128, // 12: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	128, // 13: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	128, // 14: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	130, // 15: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	131, // 16: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	132, // 17: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	133, // 18: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	124, // 19: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	29,  // 20: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
-	14,  // 21: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	134, // 22: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	135, // 23: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	136, // 24: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	137, // 25: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	13,  // 26: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
-	16,  // 27: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	138, // 28: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	18,  // 29: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	21,  // 30: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 31: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 32: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	17,  // 33: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	36,  // 34: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	23,  // 35: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	24,  // 36: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 37: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	138, // 38: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	19,  // 39: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	37,  // 40: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	25,  // 41: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 42: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	125, // 43: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	128, // 44: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	128, // 45: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	128, // 46: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	133, // 47: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	128, // 48: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	128, // 49: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	28,  // 50: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	129, // 51: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	128, // 52: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	128, // 53: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	128, // 54: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	131, // 55: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	132, // 56: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	133, // 57: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	134, // 58: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	126, // 59: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	135, // 60: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	137, // 61: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	27,  // 62: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 63: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 64: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 65: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 66: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	27,  // 67: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	29,  // 68: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 69: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 70: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 71: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 72: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 73: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	138, // 74: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	27,  // 75: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	34,  // 76: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 77: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	128, // 78: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	34,  // 79: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	139, // 80: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	140, // 81: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	141, // 82: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	141, // 83: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	141, // 84: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	141, // 85: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 86: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	128, // 87: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	50,  // 88: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	140, // 89: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	45,  // 90: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	139, // 91: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 92: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	34,  // 93: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	50,  // 94: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	141, // 95: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	54,  // 96: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	56,  // 97: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	34,  // 98: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	128, // 99: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	128, // 100: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	55,  // 101: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	55,  // 102: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	128, // 103: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	141, // 104: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	141, // 105: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 106: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	58,  // 107: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 108: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	50,  // 109: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	141, // 110: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	58,  // 111: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	50,  // 112: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	141, // 113: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	50,  // 114: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 115: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	141, // 116: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 117: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	128, // 118: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	128, // 119: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	66,  // 120: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	128, // 121: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	128, // 122: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	128, // 123: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	142, // 124: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	128, // 125: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	128, // 126: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	128, // 127: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	127, // 128: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	65,  // 129: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	141, // 130: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	131, // 131: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	128, // 132: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	128, // 133: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	143, // 134: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	72,  // 135: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	133, // 136: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 137: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 138: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	128, // 139: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	128, // 140: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	144, // 141: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	128, // 142: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	67,  // 143: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	130, // 144: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	128, // 145: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	141, // 146: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	128, // 147: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 148: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 149: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	74,  // 150: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	141, // 151: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 152: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	145, // 153: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	128, // 154: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	128, // 155: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	128, // 156: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	141, // 157: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 158: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	79,  // 159: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 160: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	141, // 161: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 162: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	84,  // 163: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	82,  // 164: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	83,  // 165: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	71,  // 166: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 167: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	89,  // 168: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	87,  // 169: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	71,  // 170: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	70,  // 171: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	68,  // 172: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	69,  // 173: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	66,  // 174: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	146, // 175: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	147, // 176: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	88,  // 177: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	128, // 178: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	135, // 179: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	128, // 180: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	142, // 181: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	148, // 182: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	149, // 183: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 184: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	150, // 185: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	92,  // 186: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	91,  // 187: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	93,  // 188: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	93,  // 189: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	95,  // 190: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	96,  // 191: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	142, // 192: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	99,  // 193: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	99,  // 194: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	142, // 195: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	99,  // 196: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 197: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	142, // 198: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	104, // 199: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	104, // 200: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	104, // 201: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	105, // 202: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	96,  // 203: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 204: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	142, // 205: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	118, // 206: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 207: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 208: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 209: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 210: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 211: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 212: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 213: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 214: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 215: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 216: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 217: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 218: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 219: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 220: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 221: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 222: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 223: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 224: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 225: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 226: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 227: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	73,  // 228: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	76,  // 229: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	78,  // 230: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	81,  // 231: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	90,  // 232: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	97,  // 233: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	100, // 234: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	102, // 235: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	106, // 236: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	108, // 237: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	110, // 238: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	112, // 239: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	114, // 240: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	116, // 241: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 242: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 243: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 244: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 245: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 246: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 247: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 248: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 249: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 250: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 251: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 252: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 253: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 254: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 255: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 256: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 257: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 258: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 259: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 260: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 261: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	86,  // 262: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	75,  // 263: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	77,  // 264: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	80,  // 265: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	85,  // 266: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	94,  // 267: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	98,  // 268: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	101, // 269: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	103, // 270: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	107, // 271: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	109, // 272: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	111, // 273: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	113, // 274: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	115, // 275: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	117, // 276: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	242, // [242:277] is the sub-list for method output_type
-	207, // [207:242] is the sub-list for method input_type
-	207, // [207:207] is the sub-list for extension type_name
-	207, // [207:207] is the sub-list for extension extendee
-	0,   // [0:207] is the sub-list for field type_name
+	130, // 8: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	128, // 9: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	128, // 10: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	128, // 11: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	123, // 12: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	128, // 13: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	128, // 14: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	128, // 15: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	131, // 16: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	132, // 17: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	133, // 18: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	134, // 19: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	124, // 20: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	29,  // 21: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	14,  // 22: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
+	135, // 23: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	136, // 24: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	137, // 25: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	138, // 26: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	139, // 27: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	13,  // 28: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
+	16,  // 29: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	140, // 30: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	18,  // 31: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	21,  // 32: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 33: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 34: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 35: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	36,  // 36: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	23,  // 37: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	24,  // 38: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 39: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	140, // 40: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	19,  // 41: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	37,  // 42: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	25,  // 43: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 44: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	125, // 45: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	128, // 46: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	128, // 47: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	128, // 48: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	134, // 49: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	128, // 50: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	128, // 51: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	28,  // 52: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	129, // 53: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	128, // 54: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	128, // 55: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	128, // 56: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	128, // 57: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	132, // 58: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	133, // 59: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	134, // 60: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	135, // 61: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	126, // 62: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	136, // 63: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	138, // 64: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	27,  // 65: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 66: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 67: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 68: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 69: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	27,  // 70: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	29,  // 71: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 72: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 73: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 74: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 75: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 76: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	140, // 77: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	27,  // 78: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	34,  // 79: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 80: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	128, // 81: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	34,  // 82: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	141, // 83: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	142, // 84: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	143, // 85: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	143, // 86: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	143, // 87: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	143, // 88: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 89: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	128, // 90: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	50,  // 91: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	142, // 92: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	45,  // 93: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	141, // 94: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 95: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	34,  // 96: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	50,  // 97: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	143, // 98: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	54,  // 99: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	56,  // 100: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	34,  // 101: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	128, // 102: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	128, // 103: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	55,  // 104: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	55,  // 105: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	128, // 106: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	143, // 107: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	143, // 108: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 109: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	58,  // 110: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 111: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	50,  // 112: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	143, // 113: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	58,  // 114: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	50,  // 115: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	143, // 116: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	50,  // 117: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 118: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	143, // 119: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 120: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	128, // 121: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	128, // 122: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	66,  // 123: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	128, // 124: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	128, // 125: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	128, // 126: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	144, // 127: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	128, // 128: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	128, // 129: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	128, // 130: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	127, // 131: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	65,  // 132: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	143, // 133: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	132, // 134: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	128, // 135: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	128, // 136: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	145, // 137: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	72,  // 138: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	134, // 139: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 140: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 141: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	128, // 142: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	128, // 143: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	146, // 144: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	128, // 145: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	67,  // 146: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	131, // 147: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	128, // 148: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	143, // 149: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	128, // 150: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 151: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 152: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	74,  // 153: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	143, // 154: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 155: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	147, // 156: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	128, // 157: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	128, // 158: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	128, // 159: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	143, // 160: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 161: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	79,  // 162: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 163: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	143, // 164: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 165: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	84,  // 166: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	82,  // 167: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	83,  // 168: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	71,  // 169: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 170: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	89,  // 171: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	87,  // 172: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	71,  // 173: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	70,  // 174: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	68,  // 175: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	69,  // 176: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	66,  // 177: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	148, // 178: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	149, // 179: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	88,  // 180: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	128, // 181: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	136, // 182: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	128, // 183: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	144, // 184: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	150, // 185: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	151, // 186: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 187: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	152, // 188: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	92,  // 189: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	91,  // 190: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	93,  // 191: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	93,  // 192: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	95,  // 193: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	96,  // 194: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	144, // 195: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	99,  // 196: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	99,  // 197: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	144, // 198: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	99,  // 199: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 200: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	144, // 201: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	104, // 202: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	104, // 203: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	104, // 204: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	105, // 205: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	96,  // 206: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 207: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	144, // 208: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	118, // 209: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 210: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 211: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 212: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 213: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 214: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 215: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 216: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 217: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 218: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 219: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 220: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 221: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 222: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 223: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 224: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 225: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 226: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 227: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 228: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 229: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 230: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	73,  // 231: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	76,  // 232: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	78,  // 233: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	81,  // 234: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	90,  // 235: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	97,  // 236: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	100, // 237: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	102, // 238: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	106, // 239: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	108, // 240: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	110, // 241: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	112, // 242: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	114, // 243: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	116, // 244: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 245: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 246: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 247: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 248: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 249: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 250: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 251: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 252: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 253: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 254: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 255: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 256: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 257: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 258: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 259: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 260: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 261: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 262: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 263: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 264: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	86,  // 265: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	75,  // 266: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	77,  // 267: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	80,  // 268: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	85,  // 269: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	94,  // 270: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	98,  // 271: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	101, // 272: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	103, // 273: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	107, // 274: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	109, // 275: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	111, // 276: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	113, // 277: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	115, // 278: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	117, // 279: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	245, // [245:280] is the sub-list for method output_type
+	210, // [210:245] is the sub-list for method input_type
+	210, // [210:210] is the sub-list for extension type_name
+	210, // [210:210] is the sub-list for extension extendee
+	0,   // [0:210] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

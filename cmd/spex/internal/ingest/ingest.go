@@ -25,6 +25,7 @@ import (
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/server/metrics"
 )
@@ -32,6 +33,7 @@ import (
 type ingestOptions struct {
 	dryRun        bool
 	specs         []string
+	readAgain     bool
 	gates         view.Gates
 	metricsListen string
 	log           inputs.LogOptions
@@ -68,6 +70,7 @@ if every step that was read is stored. docs/ingest.md describes mappings.`,
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no server, and confirm nothing to the source")
 	cmd.Flags().StringArrayVar(&o.specs, "spec", nil, "with --dry-run: compare the mapping with the specification in this `file`, and convert values to its types; repeatable")
+	cmd.Flags().BoolVar(&o.readAgain, "read-again", false, "read the source from its start, and judge its instances anew; stop other copies first")
 	o.gates.Flags(cmd)
 	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
 	o.log.Flags(cmd)
@@ -114,6 +117,9 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 	if !o.dryRun && len(o.specs) > 0 {
 		return cli.Usagef("--spec is for --dry-run: any other run gets the specifications from Spex")
 	}
+	if o.dryRun && o.readAgain {
+		return cli.Usagef("--dry-run judges nothing: leave out --read-again")
+	}
 	m, err := ReadMapping(a, path)
 	if err != nil {
 		return err
@@ -134,7 +140,7 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		return err
 	}
 	return a.WithQuietClient(ctx, max(a.Options.Timeout/3, cli.MinAttempt), func(c *client.Client) error {
-		options.Cluster = c
+		options.Cluster, options.ReadAgain = c, o.readAgain
 		var before view.Standing
 		if o.gates.Deviation {
 			before = view.ReadStanding(ctx, a, c, m.Specs()...)
@@ -151,10 +157,11 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		})); err != nil {
 			return err
 		}
+		outOfOrder := uint64(summary.Effects["out_of_order"])
 		if summary.Effects["already_read"] > 0 { // an earlier run has stored a part of this input, so a retry must not pass
-			before = view.Standing{}
+			before, outOfOrder = view.Standing{}, max(outOfOrder, standing.Unchecked(triage.OutOfOrder))
 		}
-		return cmp.Or(summary.check(o.gates), standing.Check(o.gates, before.Since()))
+		return cmp.Or(summary.check(o.gates, outOfOrder), standing.Check(o.gates, before.Since()))
 	})
 }
 
@@ -174,14 +181,18 @@ func readSpecs(a *cli.App, m *mapping.Mapping, files []string) (defs []*typesv1.
 	return defs, nil
 }
 
-// check fails a gate for what never reached the cluster, and so is in no list.
-func (s ingestJSON) check(g view.Gates) error {
+// check fails a gate for what never reached a history. A step that is out of order may hide any deviation, so it fails both.
+func (s ingestJSON) check(g view.Gates, outOfOrder uint64) error {
 	dropped := s.Refused + s.Effects["unknown"]
 	switch {
-	case g.Any() && s.Steps == dropped+s.Waiting+s.Effects["forgotten"]:
+	case g.Any() && outOfOrder > 0:
+		return cli.AnswerNo("not everything was checked: %s out of order", cli.Plural(outOfOrder, "step"))
+	case g.Any() && s.Steps == dropped+s.Waiting+s.Effects["forgotten"]+s.Effects["maybe_erased"]:
 		return cli.AnswerNo("nothing was checked: no record became a step")
 	case g.Unchecked && s.Bad+dropped+int64(s.Gaps) > 0:
 		return cli.AnswerNo("not everything was checked: %s, %s refused or of unknown instances, %s in the source", cli.Plural(s.Bad, "bad record"), cli.Plural(dropped, "step"), cli.Plural(s.Gaps, "gap"))
+	case g.Unchecked && s.OtherMapping+s.Kept > 0:
+		return cli.AnswerNo("not everything was checked: %s read with another mapping, %s not judged anew", cli.Plural(s.OtherMapping, "step"), cli.Plural(s.Kept, "instance"))
 	}
 	return nil
 }

@@ -19,24 +19,28 @@ import (
 
 // ingestJSON is the summary of a run of a mapping.
 type ingestJSON struct {
-	Mapping     string              `json:"mapping"`     // its name
-	Records     int64               `json:"records"`     // records that were read
-	Unmatched   int64               `json:"unmatched"`   // records that no step of the mapping matched
-	Bad         int64               `json:"bad"`         // records that could not be read or mapped
-	Steps       int64               `json:"steps"`       // the steps of the other records: the sum of the next three
-	Refused     int64               `json:"refused"`     // steps that Spex refused
-	Waiting     int64               `json:"waiting"`     // steps that had no response when the run ended
-	Effects     map[string]int64    `json:"effects"`     // the other steps: `step`, `began`, `adopted`, `resynced`, `unchanged`, `already_read`, `unknown`, `forgotten`
-	Conformance map[string]int64    `json:"conformance"` // the steps that this run stored: `ok`, `new`, `pending`, `unclear`, `forbidden`
-	Deviations  int64               `json:"deviations"`  // the sum of `unclear` and `forbidden`
-	Gaps        int                 `json:"gaps"`        // how often the source had lost records before they were read
-	Specs       []view.StandingJSON `json:"specs"`       // how the specifications of the mapping stand now
+	Mapping      string              `json:"mapping"`       // its name
+	Records      int64               `json:"records"`       // records that were read
+	Unmatched    int64               `json:"unmatched"`     // records that no step of the mapping matched
+	Bad          int64               `json:"bad"`           // records that could not be read or mapped
+	Steps        int64               `json:"steps"`         // the steps of the other records: the sum of the next three
+	Refused      int64               `json:"refused"`       // steps that Spex refused
+	Waiting      int64               `json:"waiting"`       // steps that had no response when the run ended
+	Effects      map[string]int64    `json:"effects"`       // the other steps: `step`, `began`, `adopted`, `resynced`, `unchanged`, `already_read`, `unknown`, `forgotten`, `out_of_order`, `maybe_erased`
+	Conformance  map[string]int64    `json:"conformance"`   // the steps that this run stored: `ok`, `new`, `pending`, `unclear`, `forbidden`
+	Deviations   int64               `json:"deviations"`    // the sum of `unclear` and `forbidden`
+	Gaps         int                 `json:"gaps"`          // how often the source had lost records before they were read
+	OtherMapping int64               `json:"other_mapping"` // steps of records that were read before with another mapping
+	Replaced     int64               `json:"replaced"`      // instances that `--read-again` has judged anew
+	Kept         int64               `json:"kept"`          // instances that it could not
+	Specs        []view.StandingJSON `json:"specs"`         // how the specifications of the mapping stand now
 }
 
 func ingestToJSON(name string, c ingest.Counts) ingestJSON {
 	out := ingestJSON{
 		Mapping: name, Records: c.Records, Unmatched: c.Unmatched, Bad: c.Bad, Steps: c.Steps, Refused: c.Refused, Waiting: c.Waiting,
 		Effects: map[string]int64{}, Conformance: map[string]int64{}, Deviations: c.Deviations(), Gaps: c.Source.Gaps,
+		OtherMapping: c.OtherMapping, Replaced: c.Replaced, Kept: c.Kept,
 	}
 	for i, effect := range ingest.Effects {
 		out.Effects[effect] = c.Effects[i]
@@ -64,7 +68,9 @@ func (t tallies) after(total any) string {
 	return fmt.Sprintf("%v (%s)", total, strings.Join(t, ", "))
 }
 
-var effectWords = map[string]string{"step": "taken", "already_read": "already read", "unknown": "of unknown instances"}
+var effectWords = map[string]string{
+	"step": "taken", "already_read": "already read", "unknown": "of unknown instances", "out_of_order": "dropped as out of order", "maybe_erased": "dropped as perhaps erased",
+}
 
 func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
 	var records, steps, verdicts tallies
@@ -82,8 +88,17 @@ func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
 	l.Add("records", records.after(s.Records))
 	l.Add("steps", steps.after(s.Steps))
 	l.Add("verdicts", cmp.Or(strings.Join(verdicts, ", "), "none"))
+	if s.OtherMapping > 0 {
+		l.Add("mapping", cli.Cell{Text: fmt.Sprintf("has changed: the records of %s count as they were mapped before, see --read-again", cli.Plural(s.OtherMapping, "step")), Style: cli.Warn})
+	}
+	if s.Replaced+s.Kept > 0 {
+		var instances tallies
+		instances.add(s.Replaced, "judged anew")
+		instances.add(s.Kept, "left as they were")
+		l.Add("instances", strings.Join(instances, ", "))
+	}
 	if s.Gaps > 0 {
-		l.Add("gaps", cli.Cell{Text: fmt.Sprintf("%d: the source had lost records, see the log", s.Gaps), Style: cli.Warn})
+		l.Add("gaps", cli.Cell{Text: fmt.Sprintf("%d: records are missing, see the log", s.Gaps), Style: cli.Warn})
 	}
 	l.Write(w, p)
 }

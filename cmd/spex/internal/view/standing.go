@@ -98,6 +98,18 @@ func (s Standing) Since() func(*spexv1.DeviationInfo) bool {
 	}
 }
 
+// Unchecked adds up the counts of one kind of blind spot.
+func (s Standing) Unchecked(kind string) (n uint64) {
+	for _, resp := range s.lists {
+		for _, b := range resp.GetBlindSpots() {
+			if b.GetKind() == kind {
+				n += b.GetCount()
+			}
+		}
+	}
+	return n
+}
+
 // JSON returns the lists that could be read.
 func (s Standing) JSON() []StandingJSON {
 	out := []StandingJSON{}

@@ -2031,7 +2031,8 @@ type Observation struct {
 	Meta       string `protobuf:"bytes,8,opt,name=meta,proto3" json:"meta,omitempty"`
 	EventClock bool   `protobuf:"varint,9,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	// Why the leader has no memory for a new instance; empty if it has. Only the shard knows whether the step begins one.
-	NoMemory      string `protobuf:"bytes,10,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"`
+	NoMemory      string      `protobuf:"bytes,10,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"`
+	Reading       *v1.Reading `protobuf:"bytes,11,opt,name=reading,proto3" json:"reading,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2134,6 +2135,13 @@ func (x *Observation) GetNoMemory() string {
 		return x.NoMemory
 	}
 	return ""
+}
+
+func (x *Observation) GetReading() *v1.Reading {
+	if x != nil {
+		return x.Reading
+	}
+	return nil
 }
 
 // EndHold ends the wait of the held steps of an identifier whose time to wait has
@@ -6405,7 +6413,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x12 \n" +
 	"\vquiet_until\x18\xf5\x03 \x01(\x03R\n" +
 	"quietUntil\x12=\n" +
-	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xf6\x03\n" +
+	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xa8\x04\n" +
 	"\vObservation\x123\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +
 	"\n" +
@@ -6419,7 +6427,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vevent_clock\x18\t \x01(\bR\n" +
 	"eventClock\x12\x1b\n" +
 	"\tno_memory\x18\n" +
-	" \x01(\tR\bnoMemory\"\x89\x01\n" +
+	" \x01(\tR\bnoMemory\x120\n" +
+	"\areading\x18\v \x01(\v2\x16.spex.types.v1.ReadingR\areading\"\x89\x01\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MODE_SKIP_UNKNOWN\x10\x01\x12\x0e\n" +
@@ -6855,13 +6864,14 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	nil,                            // 79: spex.state.v1.InitInstance.MetaEntry
 	nil,                            // 80: spex.state.v1.MockInstance.MetaEntry
 	(*v1.Position)(nil),            // 81: spex.types.v1.Position
-	(*v1.Judgement)(nil),           // 82: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 83: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 84: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 85: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 86: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 87: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 88: spex.types.v1.Grant
+	(*v1.Reading)(nil),             // 82: spex.types.v1.Reading
+	(*v1.Judgement)(nil),           // 83: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 84: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 85: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 86: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 87: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 88: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 89: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
@@ -6929,78 +6939,79 @@ var file_spex_state_v1_command_proto_depIdxs = []int32{
 	2,   // 62: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
 	81,  // 63: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
 	81,  // 64: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	12,  // 65: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	12,  // 66: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	80,  // 67: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	12,  // 68: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	18,  // 69: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	82,  // 70: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	18,  // 71: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	18,  // 72: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	12,  // 73: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	83,  // 74: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	24,  // 75: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	83,  // 76: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	84,  // 77: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	25,  // 78: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	27,  // 79: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	28,  // 80: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	23,  // 81: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	11,  // 82: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	85,  // 83: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	23,  // 84: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	11,  // 85: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	23,  // 86: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 87: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	23,  // 88: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	23,  // 89: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 90: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	36,  // 91: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	86,  // 92: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	18,  // 93: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	42,  // 94: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	43,  // 95: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	41,  // 96: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	38,  // 97: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	23,  // 98: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	42,  // 99: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 100: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	11,  // 101: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	11,  // 102: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	84,  // 103: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	83,  // 104: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	83,  // 105: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	11,  // 106: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	83,  // 107: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	83,  // 108: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	83,  // 109: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	23,  // 110: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 111: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	23,  // 112: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 113: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	23,  // 114: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	23,  // 115: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 116: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	23,  // 117: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	11,  // 118: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	35,  // 119: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	64,  // 120: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	23,  // 121: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	23,  // 122: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	23,  // 123: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 124: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	87,  // 125: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	88,  // 126: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	66,  // 127: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 128: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	38,  // 129: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	11,  // 130: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	76,  // 131: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	132, // [132:132] is the sub-list for method output_type
-	132, // [132:132] is the sub-list for method input_type
-	132, // [132:132] is the sub-list for extension type_name
-	132, // [132:132] is the sub-list for extension extendee
-	0,   // [0:132] is the sub-list for field type_name
+	82,  // 65: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	12,  // 66: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	12,  // 67: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	80,  // 68: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	12,  // 69: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	18,  // 70: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	83,  // 71: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	18,  // 72: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	18,  // 73: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	12,  // 74: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	84,  // 75: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	24,  // 76: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	84,  // 77: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	85,  // 78: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	25,  // 79: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	27,  // 80: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	28,  // 81: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	23,  // 82: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	11,  // 83: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	86,  // 84: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	23,  // 85: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	11,  // 86: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	23,  // 87: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	86,  // 88: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	23,  // 89: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	23,  // 90: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	84,  // 91: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	36,  // 92: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	87,  // 93: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	18,  // 94: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	42,  // 95: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	43,  // 96: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	41,  // 97: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	38,  // 98: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	23,  // 99: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	42,  // 100: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 101: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	11,  // 102: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	11,  // 103: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	85,  // 104: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	84,  // 105: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	84,  // 106: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	11,  // 107: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	84,  // 108: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	84,  // 109: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	84,  // 110: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	23,  // 111: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	84,  // 112: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	23,  // 113: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	84,  // 114: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	23,  // 115: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	23,  // 116: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	86,  // 117: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	23,  // 118: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	11,  // 119: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	35,  // 120: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	64,  // 121: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	23,  // 122: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	23,  // 123: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	23,  // 124: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	84,  // 125: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	88,  // 126: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	89,  // 127: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	66,  // 128: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 129: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	38,  // 130: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	11,  // 131: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	76,  // 132: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	133, // [133:133] is the sub-list for method output_type
+	133, // [133:133] is the sub-list for method input_type
+	133, // [133:133] is the sub-list for extension type_name
+	133, // [133:133] is the sub-list for extension extendee
+	0,   // [0:133] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }

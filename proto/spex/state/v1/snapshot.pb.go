@@ -2157,7 +2157,10 @@ type PositionRecord struct {
 	Position *v1.Position           `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
 	Time     int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
 	// The specification that its record was about; empty if that is unknown.
-	Spec          string `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec string `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	// The latest event time of the steps of the source. This field and the next begin at feature level 9, with a Reading.
+	EventTime     int64       `protobuf:"varint,4,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	Read          *ReadRecord `protobuf:"bytes,5,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2213,6 +2216,135 @@ func (x *PositionRecord) GetSpec() string {
 	return ""
 }
 
+func (x *PositionRecord) GetEventTime() int64 {
+	if x != nil {
+		return x.EventTime
+	}
+	return 0
+}
+
+func (x *PositionRecord) GetRead() *ReadRecord {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+// ReadRecord is how a source was read for an identifier. Its numbers are majors of positions.
+type ReadRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Reading.mapping of the last record. The records below other_below were read with another mapping.
+	Mapping    uint32 `protobuf:"fixed32,1,opt,name=mapping,proto3" json:"mapping,omitempty"`
+	OtherBelow uint64 `protobuf:"varint,2,opt,name=other_below,json=otherBelow,proto3" json:"other_below,omitempty"`
+	// The identifier had no instance before the record first.
+	Opened bool   `protobuf:"varint,3,opt,name=opened,proto3" json:"opened,omitempty"`
+	First  uint64 `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
+	// The instance also has steps without a position.
+	Shared bool `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
+	// The last Reading.again, and whether the identifier began anew with it.
+	Again int64 `protobuf:"varint,6,opt,name=again,proto3" json:"again,omitempty"`
+	Anew  bool  `protobuf:"varint,7,opt,name=anew,proto3" json:"anew,omitempty"`
+	// How many steps were out of order.
+	OutOfOrder uint64 `protobuf:"varint,8,opt,name=out_of_order,json=outOfOrder,proto3" json:"out_of_order,omitempty"`
+	// For a position that is not global: the first and the last of each run of numbers that were passed over, rising.
+	Holes         []uint64 `protobuf:"varint,9,rep,packed,name=holes,proto3" json:"holes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadRecord) Reset() {
+	*x = ReadRecord{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadRecord) ProtoMessage() {}
+
+func (x *ReadRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadRecord.ProtoReflect.Descriptor instead.
+func (*ReadRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ReadRecord) GetMapping() uint32 {
+	if x != nil {
+		return x.Mapping
+	}
+	return 0
+}
+
+func (x *ReadRecord) GetOtherBelow() uint64 {
+	if x != nil {
+		return x.OtherBelow
+	}
+	return 0
+}
+
+func (x *ReadRecord) GetOpened() bool {
+	if x != nil {
+		return x.Opened
+	}
+	return false
+}
+
+func (x *ReadRecord) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *ReadRecord) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *ReadRecord) GetAgain() int64 {
+	if x != nil {
+		return x.Again
+	}
+	return 0
+}
+
+func (x *ReadRecord) GetAnew() bool {
+	if x != nil {
+		return x.Anew
+	}
+	return false
+}
+
+func (x *ReadRecord) GetOutOfOrder() uint64 {
+	if x != nil {
+		return x.OutOfOrder
+	}
+	return 0
+}
+
+func (x *ReadRecord) GetHoles() []uint64 {
+	if x != nil {
+		return x.Holes
+	}
+	return nil
+}
+
 // SourceRecord stands for the global positions of a source and specification that no identifier keeps any longer.
 type SourceRecord struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2227,7 +2359,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2371,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2384,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SourceRecord) GetNamespace() string {
@@ -2292,7 +2424,7 @@ type EarlierVersion struct {
 
 func (x *EarlierVersion) Reset() {
 	*x = EarlierVersion{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2304,7 +2436,7 @@ func (x *EarlierVersion) String() string {
 func (*EarlierVersion) ProtoMessage() {}
 
 func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2317,7 +2449,7 @@ func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierVersion.ProtoReflect.Descriptor instead.
 func (*EarlierVersion) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EarlierVersion) GetVersion() uint64 {
@@ -2377,7 +2509,7 @@ type RuleState struct {
 
 func (x *RuleState) Reset() {
 	*x = RuleState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2389,7 +2521,7 @@ func (x *RuleState) String() string {
 func (*RuleState) ProtoMessage() {}
 
 func (x *RuleState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2402,7 +2534,7 @@ func (x *RuleState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleState.ProtoReflect.Descriptor instead.
 func (*RuleState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RuleState) GetTotals() []byte {
@@ -2486,7 +2618,7 @@ type RuleDeadline struct {
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2630,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2643,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -2601,7 +2733,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2613,7 +2745,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2626,7 +2758,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -2692,7 +2824,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2704,7 +2836,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2717,7 +2849,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -2803,7 +2935,7 @@ type StepRecord struct {
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2947,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2960,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -2910,7 +3042,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3054,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3067,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -2967,7 +3099,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2979,7 +3111,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2992,7 +3124,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -3088,7 +3220,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3232,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3245,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -3144,7 +3276,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3156,7 +3288,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3169,7 +3301,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -3246,7 +3378,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3390,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3403,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -3300,7 +3432,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +3444,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3457,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -3388,7 +3520,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3400,7 +3532,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3413,7 +3545,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -3573,7 +3705,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +3717,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +3730,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -3667,7 +3799,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3811,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3824,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -3810,7 +3942,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +3954,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +3967,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -3913,7 +4045,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4057,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4070,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -4036,7 +4168,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4180,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4193,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -4090,7 +4222,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4102,7 +4234,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4115,7 +4247,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -4144,7 +4276,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4156,7 +4288,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4169,7 +4301,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -4198,7 +4330,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4210,7 +4342,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4223,7 +4355,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -4458,11 +4590,27 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05rules\x18\xf4\x03 \x01(\v2\x18.spex.state.v1.RuleStateR\x05rules\x128\n" +
 	"\aearlier\x18\x88\x04 \x03(\v2\x1d.spex.state.v1.EarlierVersionR\aearlier\x12\x19\n" +
 	"\aadopted\x18\xd8\x04 \x01(\bR\aadopted\x12<\n" +
-	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\"m\n" +
+	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\"\xbb\x01\n" +
 	"\x0ePositionRecord\x123\n" +
 	"\bposition\x18\x01 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x12\n" +
-	"\x04spec\x18\x03 \x01(\tR\x04spec\"y\n" +
+	"\x04spec\x18\x03 \x01(\tR\x04spec\x12\x1d\n" +
+	"\n" +
+	"event_time\x18\x04 \x01(\x03R\teventTime\x12-\n" +
+	"\x04read\x18\x05 \x01(\v2\x19.spex.state.v1.ReadRecordR\x04read\"\xef\x01\n" +
+	"\n" +
+	"ReadRecord\x12\x18\n" +
+	"\amapping\x18\x01 \x01(\aR\amapping\x12\x1f\n" +
+	"\vother_below\x18\x02 \x01(\x04R\n" +
+	"otherBelow\x12\x16\n" +
+	"\x06opened\x18\x03 \x01(\bR\x06opened\x12\x14\n" +
+	"\x05first\x18\x04 \x01(\x04R\x05first\x12\x16\n" +
+	"\x06shared\x18\x05 \x01(\bR\x06shared\x12\x14\n" +
+	"\x05again\x18\x06 \x01(\x03R\x05again\x12\x12\n" +
+	"\x04anew\x18\a \x01(\bR\x04anew\x12 \n" +
+	"\fout_of_order\x18\b \x01(\x04R\n" +
+	"outOfOrder\x12\x14\n" +
+	"\x05holes\x18\t \x03(\x04R\x05holes\"y\n" +
 	"\fSourceRecord\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x125\n" +
 	"\x06passed\x18\x02 \x01(\v2\x1d.spex.state.v1.PositionRecordR\x06passed\x12\x14\n" +
@@ -4679,7 +4827,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -4696,66 +4844,67 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*MetaEntry)(nil),           // 12: spex.state.v1.MetaEntry
 	(*InstanceRecord)(nil),      // 13: spex.state.v1.InstanceRecord
 	(*PositionRecord)(nil),      // 14: spex.state.v1.PositionRecord
-	(*SourceRecord)(nil),        // 15: spex.state.v1.SourceRecord
-	(*EarlierVersion)(nil),      // 16: spex.state.v1.EarlierVersion
-	(*RuleState)(nil),           // 17: spex.state.v1.RuleState
-	(*RuleDeadline)(nil),        // 18: spex.state.v1.RuleDeadline
-	(*LostStepRecord)(nil),      // 19: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 20: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 21: spex.state.v1.StepRecord
-	(*HistoryRecord)(nil),       // 22: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 23: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 24: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 25: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 26: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 27: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 28: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 29: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 30: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 31: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 32: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 33: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 34: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 35: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 36: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 37: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 38: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 39: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 40: spex.state.v1.Token
-	(*Change)(nil),              // 41: spex.state.v1.Change
-	(*Note)(nil),                // 42: spex.state.v1.Note
-	(*Decision)(nil),            // 43: spex.state.v1.Decision
-	(*SpecKey)(nil),             // 44: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 45: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 46: spex.types.v1.Transition
-	(*Restore)(nil),             // 47: spex.state.v1.Restore
-	(*Split)(nil),               // 48: spex.state.v1.Split
-	(*SlotRange)(nil),           // 49: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 50: spex.state.v1.Settings
-	(*Backup)(nil),              // 51: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 52: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 53: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 54: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 55: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 56: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 57: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 58: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 59: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 60: spex.types.v1.Consequences
-	(*Key)(nil),                 // 61: spex.state.v1.Key
-	(*v1.Position)(nil),         // 62: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 63: spex.types.v1.ErrorPolicy
-	(v1.LossReason)(0),          // 64: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 65: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 66: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 67: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 68: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 69: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 70: spex.types.v1.Effect
-	(*Step)(nil),                // 71: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 72: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 73: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 74: spex.state.v1.Erasure
+	(*ReadRecord)(nil),          // 15: spex.state.v1.ReadRecord
+	(*SourceRecord)(nil),        // 16: spex.state.v1.SourceRecord
+	(*EarlierVersion)(nil),      // 17: spex.state.v1.EarlierVersion
+	(*RuleState)(nil),           // 18: spex.state.v1.RuleState
+	(*RuleDeadline)(nil),        // 19: spex.state.v1.RuleDeadline
+	(*LostStepRecord)(nil),      // 20: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 21: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 22: spex.state.v1.StepRecord
+	(*HistoryRecord)(nil),       // 23: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 24: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 25: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 26: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 27: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 28: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 29: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 30: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 31: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 32: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 33: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 34: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 35: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 36: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 37: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 38: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 39: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 40: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 41: spex.state.v1.Token
+	(*Change)(nil),              // 42: spex.state.v1.Change
+	(*Note)(nil),                // 43: spex.state.v1.Note
+	(*Decision)(nil),            // 44: spex.state.v1.Decision
+	(*SpecKey)(nil),             // 45: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 46: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 47: spex.types.v1.Transition
+	(*Restore)(nil),             // 48: spex.state.v1.Restore
+	(*Split)(nil),               // 49: spex.state.v1.Split
+	(*SlotRange)(nil),           // 50: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 51: spex.state.v1.Settings
+	(*Backup)(nil),              // 52: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 53: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 54: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 55: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 56: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 57: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 58: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 59: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 60: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 61: spex.types.v1.Consequences
+	(*Key)(nil),                 // 62: spex.state.v1.Key
+	(*v1.Position)(nil),         // 63: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 64: spex.types.v1.ErrorPolicy
+	(v1.LossReason)(0),          // 65: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 66: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 67: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 68: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 69: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 70: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 71: spex.types.v1.Effect
+	(*Step)(nil),                // 72: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 73: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 74: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 75: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -4765,121 +4914,122 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	13,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	22,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	24,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	25,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	37,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	28,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	38,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	39,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	29,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	30,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	31,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	32,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	33,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	23,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	25,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	26,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	38,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	29,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	39,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	40,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	30,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	31,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	32,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	33,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	34,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	10,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	26,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	40,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	41,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	42,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	35,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	36,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
-	15,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
+	27,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	41,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	42,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	43,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	36,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	37,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	16,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	43,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	44,  // 29: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	45,  // 30: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	46,  // 31: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	28,  // 32: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	28,  // 33: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	47,  // 34: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	48,  // 35: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	48,  // 36: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	48,  // 37: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	49,  // 38: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	50,  // 39: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	47,  // 40: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	51,  // 41: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	48,  // 42: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	48,  // 43: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	44,  // 44: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 45: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	53,  // 46: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	54,  // 47: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	44,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	45,  // 29: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	46,  // 30: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	47,  // 31: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	29,  // 32: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	29,  // 33: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	48,  // 34: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	49,  // 35: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	49,  // 36: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	49,  // 37: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	50,  // 38: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	51,  // 39: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	48,  // 40: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	52,  // 41: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	49,  // 42: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	49,  // 43: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	45,  // 44: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	53,  // 45: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	54,  // 46: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	55,  // 47: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 48: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	55,  // 49: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	56,  // 49: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
 	0,   // 50: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	56,  // 51: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	46,  // 52: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	57,  // 53: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	58,  // 54: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	58,  // 55: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	59,  // 56: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	20,  // 57: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	60,  // 58: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	57,  // 51: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	47,  // 52: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	58,  // 53: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	59,  // 54: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	59,  // 55: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	60,  // 56: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	21,  // 57: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	61,  // 58: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
 	11,  // 59: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	46,  // 60: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	61,  // 61: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	44,  // 62: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	47,  // 60: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	62,  // 61: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	45,  // 62: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
 	12,  // 63: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	20,  // 64: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	19,  // 65: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	17,  // 66: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	16,  // 67: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	21,  // 64: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	20,  // 65: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	18,  // 66: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	17,  // 67: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
 	14,  // 68: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	62,  // 69: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	14,  // 70: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	20,  // 71: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	46,  // 72: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	63,  // 73: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	18,  // 74: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	46,  // 75: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	64,  // 76: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	65,  // 77: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	46,  // 78: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	57,  // 79: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	66,  // 80: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	67,  // 81: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	68,  // 82: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	69,  // 83: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	21,  // 84: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	57,  // 85: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	70,  // 86: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	23,  // 87: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	58,  // 88: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	44,  // 89: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	46,  // 90: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	20,  // 91: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	61,  // 92: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	27,  // 93: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	71,  // 94: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	44,  // 95: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	58,  // 96: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	46,  // 97: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	66,  // 98: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	45,  // 99: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	53,  // 100: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	20,  // 101: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	59,  // 102: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	67,  // 103: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	19,  // 104: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	68,  // 105: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	44,  // 106: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 107: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	44,  // 108: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	53,  // 109: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	46,  // 110: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	72,  // 111: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	46,  // 112: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	73,  // 113: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 114: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	44,  // 115: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	74,  // 116: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	117, // [117:117] is the sub-list for method output_type
-	117, // [117:117] is the sub-list for method input_type
-	117, // [117:117] is the sub-list for extension type_name
-	117, // [117:117] is the sub-list for extension extendee
-	0,   // [0:117] is the sub-list for field type_name
+	63,  // 69: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	15,  // 70: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	14,  // 71: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	21,  // 72: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	47,  // 73: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	64,  // 74: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	19,  // 75: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	47,  // 76: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	65,  // 77: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	66,  // 78: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	47,  // 79: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	58,  // 80: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	67,  // 81: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	68,  // 82: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	69,  // 83: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	70,  // 84: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	22,  // 85: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	58,  // 86: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	71,  // 87: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	24,  // 88: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	59,  // 89: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	45,  // 90: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	47,  // 91: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	21,  // 92: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	62,  // 93: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	28,  // 94: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	72,  // 95: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	45,  // 96: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	59,  // 97: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	47,  // 98: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	67,  // 99: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	46,  // 100: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	54,  // 101: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	21,  // 102: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	60,  // 103: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	68,  // 104: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	20,  // 105: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	69,  // 106: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	45,  // 107: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	53,  // 108: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	45,  // 109: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	54,  // 110: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	47,  // 111: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	73,  // 112: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	47,  // 113: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	74,  // 114: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 115: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	45,  // 116: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	75,  // 117: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	118, // [118:118] is the sub-list for method output_type
+	118, // [118:118] is the sub-list for method input_type
+	118, // [118:118] is the sub-list for extension type_name
+	118, // [118:118] is the sub-list for extension extendee
+	0,   // [0:118] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -4925,7 +5075,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -629,6 +629,10 @@ const (
 	Effect_EFFECT_SKIPPED Effect = 6
 	// The instance was deleted.
 	Effect_EFFECT_FORGOTTEN Effect = 7
+	// The step has a Reading, and is dropped: the instance has taken a step with a later time or position.
+	Effect_EFFECT_OUT_OF_ORDER Effect = 8
+	// The step has a Reading, and is dropped: an erased instance was read beyond this position, and may be this one.
+	Effect_EFFECT_MAYBE_ERASED Effect = 9
 )
 
 // Enum value maps for Effect.
@@ -642,6 +646,8 @@ var (
 		5: "EFFECT_ALREADY_READ",
 		6: "EFFECT_SKIPPED",
 		7: "EFFECT_FORGOTTEN",
+		8: "EFFECT_OUT_OF_ORDER",
+		9: "EFFECT_MAYBE_ERASED",
 	}
 	Effect_value = map[string]int32{
 		"EFFECT_UNSPECIFIED":  0,
@@ -652,6 +658,8 @@ var (
 		"EFFECT_ALREADY_READ": 5,
 		"EFFECT_SKIPPED":      6,
 		"EFFECT_FORGOTTEN":    7,
+		"EFFECT_OUT_OF_ORDER": 8,
+		"EFFECT_MAYBE_ERASED": 9,
 	}
 )
 
@@ -2660,6 +2668,189 @@ func (x *Position) GetGlobal() bool {
 	return false
 }
 
+// Reading says how spex ingest has made a step of a record. It goes with a position whose source is the name of the mapping, perhaps
+// followed by a slash and a stream, and whose lowest byte is the number of the mapping's entry.
+type Reading struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The step is the first, or the last, that its record has for the instance. With the last, the whole record counts as read,
+	// whichever entries match it later.
+	First bool `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Last  bool `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	// A checksum of the mapping, and not 0.
+	Mapping uint32 `protobuf:"fixed32,3,opt,name=mapping,proto3" json:"mapping,omitempty"`
+	// A step is out of order if its event time is this many milliseconds, or more, before that of an earlier step. The second limit is for
+	// a step that the specification allows. 0 means that the order of the source counts, whatever the times.
+	SkewMillis        uint64 `protobuf:"varint,4,opt,name=skew_millis,json=skewMillis,proto3" json:"skew_millis,omitempty"`
+	AllowedSkewMillis uint64 `protobuf:"varint,5,opt,name=allowed_skew_millis,json=allowedSkewMillis,proto3" json:"allowed_skew_millis,omitempty"`
+	// When a run began that reads its source again, in Unix nanoseconds. The first step that it has for an instance replaces the instance,
+	// unless that has steps from elsewhere, or from before the place where the run began.
+	Again int64 `protobuf:"varint,6,opt,name=again,proto3" json:"again,omitempty"`
+	// With again: the major of the first position that the run has read in this source.
+	From uint64 `protobuf:"varint,7,opt,name=from,proto3" json:"from,omitempty"`
+	// GetVersionResponse.recovered as the run knows it. After a later recovery the step is refused: the steps before it may be lost.
+	Recovered     int64 `protobuf:"varint,8,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reading) Reset() {
+	*x = Reading{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reading) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reading) ProtoMessage() {}
+
+func (x *Reading) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reading.ProtoReflect.Descriptor instead.
+func (*Reading) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Reading) GetFirst() bool {
+	if x != nil {
+		return x.First
+	}
+	return false
+}
+
+func (x *Reading) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+func (x *Reading) GetMapping() uint32 {
+	if x != nil {
+		return x.Mapping
+	}
+	return 0
+}
+
+func (x *Reading) GetSkewMillis() uint64 {
+	if x != nil {
+		return x.SkewMillis
+	}
+	return 0
+}
+
+func (x *Reading) GetAllowedSkewMillis() uint64 {
+	if x != nil {
+		return x.AllowedSkewMillis
+	}
+	return 0
+}
+
+func (x *Reading) GetAgain() int64 {
+	if x != nil {
+		return x.Again
+	}
+	return 0
+}
+
+func (x *Reading) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *Reading) GetRecovered() int64 {
+	if x != nil {
+		return x.Recovered
+	}
+	return 0
+}
+
+// ReadingResult is what Spex has noticed about a step with a Reading.
+type ReadingResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The record, or for a new one the record before it, was read with another mapping.
+	OtherMapping bool `protobuf:"varint,1,opt,name=other_mapping,json=otherMapping,proto3" json:"other_mapping,omitempty"`
+	// Reading.again has replaced the instance. These are the positions that it had, and its latest event time in Unix nanoseconds.
+	Replaced      []*Position `protobuf:"bytes,2,rep,name=replaced,proto3" json:"replaced,omitempty"`
+	ReplacedUntil int64       `protobuf:"varint,3,opt,name=replaced_until,json=replacedUntil,proto3" json:"replaced_until,omitempty"`
+	// Reading.again has left the instance as it was.
+	Kept          bool `protobuf:"varint,4,opt,name=kept,proto3" json:"kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadingResult) Reset() {
+	*x = ReadingResult{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadingResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadingResult) ProtoMessage() {}
+
+func (x *ReadingResult) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
+func (*ReadingResult) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ReadingResult) GetOtherMapping() bool {
+	if x != nil {
+		return x.OtherMapping
+	}
+	return false
+}
+
+func (x *ReadingResult) GetReplaced() []*Position {
+	if x != nil {
+		return x.Replaced
+	}
+	return nil
+}
+
+func (x *ReadingResult) GetReplacedUntil() int64 {
+	if x != nil {
+		return x.ReplacedUntil
+	}
+	return 0
+}
+
+func (x *ReadingResult) GetKept() bool {
+	if x != nil {
+		return x.Kept
+	}
+	return false
+}
+
 // RunViolation states that the steps of an instance, taken alone, violate the
 // specification. Spex follows an instance from the step at which it leaves the model.
 type RunViolation struct {
@@ -2680,7 +2871,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2692,7 +2883,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2705,7 +2896,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -2766,7 +2957,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +2969,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +2982,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -2857,7 +3048,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2869,7 +3060,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2882,7 +3073,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -2955,7 +3146,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +3158,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +3171,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -3030,7 +3221,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3042,7 +3233,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3055,7 +3246,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -3093,7 +3284,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3296,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3309,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Grant) GetRole() Role {
@@ -3166,7 +3357,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3369,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3382,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -3390,7 +3581,22 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\xbb\x01\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\xe6\x01\n" +
+	"\aReading\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
+	"\amapping\x18\x03 \x01(\aR\amapping\x12\x1f\n" +
+	"\vskew_millis\x18\x04 \x01(\x04R\n" +
+	"skewMillis\x12.\n" +
+	"\x13allowed_skew_millis\x18\x05 \x01(\x04R\x11allowedSkewMillis\x12\x14\n" +
+	"\x05again\x18\x06 \x01(\x03R\x05again\x12\x12\n" +
+	"\x04from\x18\a \x01(\x04R\x04from\x12\x1c\n" +
+	"\trecovered\x18\b \x01(\x03R\trecovered\"\xa4\x01\n" +
+	"\rReadingResult\x12#\n" +
+	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
+	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +
+	"\x0ereplaced_until\x18\x03 \x01(\x03R\rreplacedUntil\x12\x12\n" +
+	"\x04kept\x18\x04 \x01(\bR\x04kept\"\xbb\x01\n" +
 	"\fRunViolation\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.spex.types.v1.RunViolationKindR\x04kind\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1b\n" +
@@ -3514,7 +3720,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x19UNCHECKED_REASON_OVERFLOW\x10\x03\x12\x1c\n" +
 	"\x18UNCHECKED_REASON_NO_STEP\x10\x04\x12\x1e\n" +
 	"\x1aUNCHECKED_REASON_NO_TOTALS\x10\x05\x12\x1a\n" +
-	"\x16UNCHECKED_REASON_LIMIT\x10\x06*\xb4\x01\n" +
+	"\x16UNCHECKED_REASON_LIMIT\x10\x06*\xe6\x01\n" +
 	"\x06Effect\x12\x16\n" +
 	"\x12EFFECT_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fEFFECT_BEGAN\x10\x01\x12\x12\n" +
@@ -3523,7 +3729,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x10EFFECT_UNCHANGED\x10\x04\x12\x17\n" +
 	"\x13EFFECT_ALREADY_READ\x10\x05\x12\x12\n" +
 	"\x0eEFFECT_SKIPPED\x10\x06\x12\x14\n" +
-	"\x10EFFECT_FORGOTTEN\x10\a*\x82\x01\n" +
+	"\x10EFFECT_FORGOTTEN\x10\a\x12\x17\n" +
+	"\x13EFFECT_OUT_OF_ORDER\x10\b\x12\x17\n" +
+	"\x13EFFECT_MAYBE_ERASED\x10\t*\x82\x01\n" +
 	"\bStepKind\x12\x19\n" +
 	"\x15STEP_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12STEP_KIND_INFERRED\x10\x01\x12\x15\n" +
@@ -3618,7 +3826,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -3653,15 +3861,17 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*Origin)(nil),                // 30: spex.types.v1.Origin
 	(*Consequences)(nil),          // 31: spex.types.v1.Consequences
 	(*Position)(nil),              // 32: spex.types.v1.Position
-	(*RunViolation)(nil),          // 33: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 34: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 35: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 36: spex.types.v1.Space
-	(*Memory)(nil),                // 37: spex.types.v1.Memory
-	(*Grant)(nil),                 // 38: spex.types.v1.Grant
-	(*Notifications)(nil),         // 39: spex.types.v1.Notifications
-	(*durationpb.Duration)(nil),   // 40: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
+	(*Reading)(nil),               // 33: spex.types.v1.Reading
+	(*ReadingResult)(nil),         // 34: spex.types.v1.ReadingResult
+	(*RunViolation)(nil),          // 35: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 36: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 37: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 38: spex.types.v1.Space
+	(*Memory)(nil),                // 39: spex.types.v1.Memory
+	(*Grant)(nil),                 // 40: spex.types.v1.Grant
+	(*Notifications)(nil),         // 41: spex.types.v1.Notifications
+	(*durationpb.Duration)(nil),   // 42: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -3671,47 +3881,48 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	17, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	18, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	40, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	40, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	42, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	42, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	20, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	19, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	40, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	42, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
 	28, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	22, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	24, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	23, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	7,  // 18: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	40, // 19: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	42, // 19: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	25, // 20: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 21: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
 	2,  // 22: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	40, // 23: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	41, // 24: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	42, // 23: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	43, // 24: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 25: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
-	41, // 26: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	41, // 27: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	43, // 26: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	43, // 27: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
 	18, // 28: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
 	0,  // 29: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
 	0,  // 30: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
 	18, // 31: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
 	18, // 32: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	12, // 33: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 34: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	18, // 35: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	13, // 36: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	14, // 37: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	15, // 38: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	16, // 39: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	41, // 40: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	41, // 41: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	41, // 42: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	43, // [43:43] is the sub-list for method output_type
-	43, // [43:43] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	32, // 33: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	12, // 34: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 35: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	18, // 36: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	13, // 37: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	14, // 38: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	15, // 39: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	16, // 40: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	43, // 41: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	43, // 42: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	43, // 43: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	44, // [44:44] is the sub-list for method output_type
+	44, // [44:44] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -3725,7 +3936,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      18,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+const billSpec = `name: bill
+model: specification
+data: {sum: number}
+transitions:
+  - {from: draft, action: charge, to: charged}
+  - {from: charged, action: credit, to: charged}
+  - {from: charged, action: close, to: closed}
+rules:
+  - {name: covered, action: credit, require: sum.credit.sum + data.sum <= sum.charge.sum}
+`
+
+// bills has the entries of a mapping read lines such as "a charge 50 7": a bill, an action, a sum, and a second that is also a version.
+func (s session) bills(more string, whens []string, lines ...string) {
+	mapping := "name: bills\nsource: {jsonl: {file: '-', state_dir: " + s.sh.env["SPEX_NAMESPACE"] + "-state}}\nsteps:\n"
+	for _, when := range whens {
+		mapping += fmt.Sprintf("  - {spec: bill, when: '%s', id: e.bill, action: e.did, begins: 'e.did == \"charge\"', time: e.at, data: {sum: e.sum}%s}\n", when, more)
+	}
+	s.write("m.yaml", mapping)
+	s.sh.stdin = ""
+	for _, line := range lines {
+		var id, action string
+		var sum, second int
+		if _, err := fmt.Sscan(line, &id, &action, &sum, &second); err != nil {
+			s.Fatal(err)
+		}
+		at := time.Date(2020, 1, 1, 0, 0, second, 0, time.UTC).Format(time.RFC3339)
+		s.sh.stdin += fmt.Sprintf(`{"bill":%q,"did":%q,"sum":%d,"at":%q,"v":%d}`+"\n", id, action, sum, at, second)
+	}
+}
+
+func TestIngestedRecordsCountOnce(t *testing.T) {
+	sh := presentSession(t).sh
+	for name, test := range map[string]func(session){
+		"edited":          func(s session) { editedSession(s, "") },
+		"edited versions": func(s session) { editedSession(s, ", position: e.v") },
+		"edited events":   editedEventsSession,
+		"mended":          func(s session) { mendedSession(s, "") },
+		"mended versions": func(s session) { mendedSession(s, ", position: e.v, event_id: e.v") },
+		"kept":            keptSession, "older": olderSession, "clocks": clocksSession, "overtaken": overtakenSession,
+	} {
+		t.Run(name, func(t *testing.T) {
+			sh.env["SPEX_NAMESPACE"] = strings.ReplaceAll(name, " ", "-")
+			s := session{t, sh}
+			s.write("bill.yaml", billSpec)
+			s.says("spec apply bill.yaml", 0)
+			test(s)
+		})
+	}
+}
+
+var everyBill = []string{"true"}
+
+func editedSession(s session, more string) {
+	lines := []string{"a charge 50 1", "a credit 30 2", "b charge 5 3", "b close 0 4"}
+	s.bills(more, everyBill, lines...)
+	s.says("ingest m.yaml --fail-on-deviation", 0)
+	s.says("ingest m.yaml --fail-on-unchecked", 0, "4 already read", "!changed")
+	s.bills(more, []string{"false", "true"}, lines...)
+	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 4 (4 already read)", "the mapping has changed")
+	s.says("ingest m.yaml --fail-on-unchecked", 1, "4 steps read with another mapping")
+	s.bills(more, []string{`e.did == "credit"`, "false", "true"}, append(lines, "a credit 10 5")...)
+	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 7 (2 taken, 5 already read)")
+	s.says("ingest m.yaml -o json", 0, `"other_mapping": 5`)
+}
+
+// An event with two steps is written once more after an entry was added.
+func editedEventsSession(s session) {
+	lines := []string{"a charge 50 1", "a credit 20 2"}
+	s.bills(", event_id: e.v", []string{"true", `e.did == "credit"`}, lines...)
+	s.says("ingest m.yaml --fail-on-deviation", 0, "2 taken")
+	s.bills(", event_id: e.v", []string{"false", "true", `e.did == "credit"`}, append(lines, lines[1])...)
+	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 5 (5 already read)")
+}
+
+func mendedSession(s session, more string) {
+	lines := []string{"a charge 50 1", "a credit 80 2", "a close 0 3", "b charge 5 4"}
+	s.bills(more, []string{`e.did != "credit"`}, lines...)
+	s.says("ingest m.yaml --fail-on-deviation", 0)
+	s.bills(more, everyBill, lines...)
+	s.says("ingest m.yaml", 0, "--read-again", "!covered\" is broken")
+	s.says("ingest m.yaml --read-again --fail-on-deviation", 1, "steps 4 (2 taken, 2 began)", "instances 2 judged anew", "!gap", "!NOT CHECKED")
+	s.says("instance get a -o json", 0, `"seq": 4`, "covered")
+	s.says("ingest m.yaml", 0, "4 already read", "!changed")
+	s.bills(more, everyBill, lines[:2]...)
+	s.says("ingest m.yaml --read-again", 0, "gaps 1", "had later steps")
+}
+
+// Reading again takes from no instance what it cannot give back.
+func keptSession(s session) {
+	lines := []string{"a charge 50 1", "b charge 50 2", "a credit 1 3"}
+	s.bills(", position: e.v", everyBill, lines...)
+	s.says("ingest m.yaml", 0)
+	s.says("instance transition b close", 0)
+	s.bills(", position: e.v", everyBill, lines[1:]...)
+	s.says("ingest m.yaml --read-again --fail-on-unchecked", 1, "2 already read", "instances 2 left as they were")
+	s.says("instance get a -o json", 0, `"seq": 3`)
+	s.says("instance get b", 0, "state closed")
+}
+
+func olderSession(s session) {
+	s.bills("", everyBill, "a close 0 7000", "a credit 1 6999", "a charge 50 1", "b charge 1 1")
+	s.says("ingest m.yaml --fail-on-deviation", 1, "2 dropped as out of order", "newest first", "place=stdin:2", "!forbidden")
+	s.says("ingest m.yaml --fail-on-deviation", 1, "4 already read", "2 steps out of order")
+	s.says("deviations --fail-on-unchecked", 1, "dropped 2 steps that came after later ones", `"a"`, "2 steps dropped as out of order")
+	s.says("instance get a", 0, "state closed")
+	s.bills("", everyBill, "a charge 50 1", "a credit 1 6999", "a close 0 7000")
+	s.says("ingest m.yaml --read-again --fail-on-deviation", 0, "steps 3 (2 taken, 1 began)", "!dropped", "!gap")
+}
+
+func clocksSession(s session) {
+	s.bills("", everyBill, "a charge 50 1000", "a credit 1 1000", "a credit 1 800", "a credit 1 600", "a close 0 990", "a close 0 1000")
+	s.says("ingest m.yaml", 0, "steps 6 (4 taken, 1 began, 1 dropped as out of order)", "place=stdin:4", "1 forbidden")
+	s.bills("}\nclock_skew: 1h #", everyBill, "b charge 50 3601", "b close 0 1", "b close 0 1", "b close 0 0")
+	s.says("ingest m.yaml", 0, "steps 4 (2 taken, 1 began, 1 dropped as out of order)", "place=stdin:4", "1 forbidden")
+}
+
+func overtakenSession(s session) {
+	lines := []string{"a charge 50 10", "a close 0 30", "a credit 80 20", "a credit 80 20", "a charge 50 10", "a credit 1 21", "a credit 1 5"}
+	s.bills(", position: e.v", everyBill, lines...)
+	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 7 (1 taken, 1 began, 2 already read, 3 dropped as out of order)")
+	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 7 (7 already read)", "3 steps out of order")
+}

@@ -1,0 +1,93 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// A run that reads its source again replaces each instance at the first step that it has for it, so that all its records are judged
+// anew. An instance stays as it is if the run cannot bring back all its steps.
+
+// anew reports whether the identifier began anew with the run of a Reading.
+func (ps *positions) anew(r *typesv1.Reading) bool {
+	return slices.ContainsFunc(ps.all(), func(p position) bool { return p.read.GetAnew() && p.read.GetAgain() == r.GetAgain() })
+}
+
+// readsAnew reports whether what was read before a run does not count for an identifier. rec may be nil.
+func readsAnew(rec *record, r *typesv1.Reading) bool {
+	return r.GetAgain() != 0 && (rec == nil || rec.live == nil && rec.positions == nil || rec.positions.anew(r))
+}
+
+// readAgain replaces an identifier, or notes that it stays, if a step is the first for it in a run that reads again. Otherwise it
+// returns nil.
+func (s *Shard) readAgain(rec *record, c *statev1.Step) *typesv1.ReadingResult {
+	o := c.GetObservation()
+	again := o.GetReading().GetAgain()
+	if again == 0 || o.GetPosition() == nil || rec == nil || rec.positions == nil || slices.ContainsFunc(rec.positions.list, func(p position) bool { return p.read.GetAgain() >= again }) {
+		return nil
+	}
+	if !rec.onlyOf(o) || !rec.beginsWithin(c) {
+		s.editPosition(rec, len(rec.positions.list)-1, func(read *statev1.ReadRecord) { read.Again, read.Anew = again, false })
+		own, known := rec.positions.of(o.GetPosition().GetSource())
+		return &typesv1.ReadingResult{Kept: known && own.covers(positionOf(placeOf(o), "", 0))}
+	}
+	res := &typesv1.ReadingResult{ReplacedUntil: rec.latest(o.GetPosition().GetSource())}
+	for _, p := range rec.positions.list {
+		res.Replaced = append(res.Replaced, p.proto())
+		s.ledger.Mend(ledger.DroppedKey(rec.key.Namespace, p.spec, typesv1.Effect_EFFECT_OUT_OF_ORDER), p.read.GetOutOfOrder())
+	}
+	s.change(rec.key, rec, func(rec *record) {
+		if rec.live != nil {
+			s.endInstance(rec)
+		}
+		*rec = record{key: rec.key, incarnation: rec.incarnation, spec: rec.spec, cached: rec.cached}
+	})
+	s.setHeld(rec.key, nil)
+	return res
+}
+
+// onlyOf reports whether all steps of an identifier have come from the mapping of an observation.
+func (r *record) onlyOf(o *statev1.Observation) bool {
+	for i := range r.window.Len() {
+		if e := r.window.At(i); e.Kind == requests.Init || e.Kind == requests.Mock {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(r.positions.list, func(p position) bool {
+		return p.read.GetShared() || !sameMapping(p.source, o.GetPosition().GetSource())
+	})
+}
+
+// beginsWithin reports whether the run of a step has begun to read at or before the first record of an identifier.
+func (r *record) beginsWithin(c *statev1.Step) bool {
+	o, at := c.GetObservation(), c.GetEventTime()
+	own, known := r.positions.of(o.GetPosition().GetSource())
+	only := known && len(r.positions.list) == 1
+	if (own.read.GetOpened() || only && own.read.GetMapping() == 0) && o.GetReading().GetFrom() <= own.read.GetFirst() {
+		return true
+	}
+	in := r.live
+	if in == nil {
+		return known && own.covers(positionOf(placeOf(o), "", 0)) || at != 0 && at <= r.latest(o.GetPosition().GetSource())
+	}
+	for seq := uint64(1); seq <= 2 && in.history.has(1) && in.history.has(seq); seq++ { // a first record may have two steps
+		st := in.history.at(seq)
+		same := (c.GetAction() == "" || c.GetAction() == st.t.Action || in.adopted && seq == 1) && (c.GetToState() == "" || c.GetToState() == st.t.To)
+		if seq == 1 && at != 0 && at < st.eventTime || same && at == st.eventTime && at == in.history.at(1).eventTime && (at != 0 || only && !own.global) {
+			return true
+		}
+	}
+	return false
+}
+
+// noteShared notes that an instance with positions has taken a step without one.
+func (s *Shard) noteShared(key Key) {
+	rec := s.record(key)
+	if last := len(rec.positions.all()) - 1; last >= 0 && !rec.positions.list[last].read.GetShared() {
+		s.editPosition(rec, last, func(read *statev1.ReadRecord) { read.Shared = true })
+	}
+}

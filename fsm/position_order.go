@@ -1,0 +1,97 @@
+package fsm
+
+import (
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// A history only grows at its end. A record that belongs before that is dropped, and counted: judged in the present state, it would
+// deviate falsely, or move its instance back.
+
+// latest returns the latest event time that an identifier has had from the mapping of a source, or in its last step. rec may be nil.
+func (r *record) latest(source string) (at int64) {
+	if r == nil {
+		return 0
+	}
+	for _, p := range r.positions.all() {
+		if p.eventTime > at && sameMapping(p.source, source) {
+			at = p.eventTime
+		}
+	}
+	if in := r.live; in != nil && in.history.has(in.seq) {
+		last := in.history.at(in.seq)
+		at = max(at, min(last.eventTime, last.time))
+	}
+	return at
+}
+
+// tooOldFor reports whether the event time of a new step is too far before those of its identifier. Clocks differ, so a step that
+// fits its instance has more room than one that does not.
+func (s *Shard) tooOldFor(rec *record, c *statev1.Step) bool {
+	o := c.GetObservation()
+	if o.GetReading().GetSkewMillis() == 0 || o.GetPosition() == nil || c.GetEventTime() == 0 {
+		return false
+	}
+	latest := rec.latest(o.GetPosition().GetSource())
+	if latest == 0 || latest <= c.GetEventTime() {
+		return false
+	}
+	behind := uint64(latest-c.GetEventTime()) / uint64(time.Millisecond)
+	hasCause := slices.ContainsFunc(c.GetAfter(), func(id string) bool { return id != spec.Initialisation })
+	switch {
+	case behind < o.GetReading().GetSkewMillis() || hasCause:
+		return false
+	case rec.live == nil:
+		return true
+	case o.GetSpec() != "" && o.GetSpec() != rec.spec.Name: // it is refused
+		return false
+	}
+	p := s.spec(rec.live.spec)
+	steps, err := s.planSteps(rec.key, p, rec.live.state, c)
+	if err != nil || len(steps) == 0 {
+		return err != nil
+	}
+	_, forbidden := p.table().Find(steps[0].t)
+	fits := steps[0].kind != stepMissed && (forbidden == "" || !s.looksUp(p))
+	return !fits || behind >= o.GetReading().GetAllowedSkewMillis()
+}
+
+// overtaken drops a step whose number its identifier has passed over, and reports whether it is one. The record then counts as read.
+func (s *Shard) overtaken(rec *record, o *statev1.Observation) bool {
+	if rec == nil || o.GetReading() == nil {
+		return false
+	}
+	i, major := rec.positions.index(o.GetPosition().GetSource()), o.GetPosition().GetMajor()
+	if i < 0 {
+		return false
+	}
+	hole := rec.positions.list[i].hole(major)
+	if hole < 0 {
+		return false
+	}
+	s.editPosition(rec, i, func(read *statev1.ReadRecord) {
+		if read.OutOfOrder++; o.GetReading().GetLast() {
+			read.Holes = fillHole(read.Holes, hole, major)
+		}
+	})
+	return true
+}
+
+// drop counts a step that is not judged, and returns the response to it.
+func (s *Shard) drop(key Key, rec *record, c *statev1.Step, why effect) Result {
+	var example *statev1.ReportRecord
+	if why == effectOutOfOrder { // the identifier of an erased instance must be nowhere
+		example = &statev1.ReportRecord{Time: s.now, Step: StepRef{Key: key, Incarnation: rec.incarnation}.Proto(), EventTime: c.GetEventTime()}
+	}
+	name := c.GetObservation().GetSpec()
+	if name == "" && rec != nil {
+		name = rec.spec.Name
+	}
+	s.ledger.Drop(ledger.DroppedKey(key.Namespace, name, typesv1.Effect(why)), s.now, example)
+	return Result{Value: s.noStepAnswer(key, rec, why)}
+}

@@ -1,0 +1,172 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// ingested is a step of spex ingest for a job: of a line, by an entry of the mapping. Without a reading, 5a22e39 has sent it.
+func ingested(id, state string, line, entry uint64, r *typesv1.Reading) *statev1.Command {
+	return seen(id, state, &statev1.Observation{
+		Mode: statev1.Observation_MODE_ADOPT, Spec: "job", SpecVersion: 1, Reading: r, Position: &typesv1.Position{Source: "m/f", Major: line, Minor: entry, Global: true},
+	})
+}
+
+func only(mapping uint32) *typesv1.Reading {
+	return &typesv1.Reading{First: true, Last: true, Mapping: mapping}
+}
+
+// reader is a shard that has the specification job, and goes through a snapshot before each step.
+type reader struct {
+	*log
+	t *testing.T
+	s *Shard
+}
+
+func newReader(t *testing.T) *reader {
+	l, s := newShardLog(t)
+	l.do(installFile(t, "job"))
+	return &reader{l, t, s}
+}
+
+func (r *reader) gets(want effect, cmd *statev1.Command) *typesv1.ReadingResult {
+	r.t.Helper()
+	next := NewShard()
+	if err := next.Restore(bytes.NewReader(dump(r.log, r.s))); err != nil || hash(r.log, next) != hash(r.log, r.s) {
+		r.t.Fatalf("the snapshot gives another state: %v", err)
+	}
+	next.SetCacheBytes(0)
+	next.marks.limit, r.s, r.m = r.s.marks.limit, next, next
+	res := r.do(cmd).(*StepResult)
+	if effect(res.Effect) != want {
+		r.t.Fatalf("%v: %v, want %v", cmd, res.Effect, typesv1.Effect(want))
+	}
+	return res.Reading
+}
+
+func (r *reader) dropped() (n uint64) {
+	entries, _ := r.s.Ledger("default", "job")
+	for _, e := range entries {
+		if _, ok := e.Dropped(); ok {
+			n += e.Count - e.Withdrawn
+		}
+	}
+	return n
+}
+
+func TestReleasedPositionsKeepTheirMeaning(t *testing.T) {
+	r := newReader(t)
+	r.gets(effectAdopted, ingested("a", "created", 4, 3, nil))
+	if res := r.gets(effectAlreadyRead, ingested("a", "created", 4, 3, only(1))); res != nil {
+		t.Errorf("nothing is known of the mapping, but: %v", res)
+	}
+	r.gets(effectAlreadyRead, ingested("a", "created", 4, 9, only(1)))
+	r.gets(effectAlreadyRead, ingested("a", "active", 2, 0, only(1)))
+	// The release was killed between two steps of one record.
+	r.gets(effectAlreadyRead, ingested("a", "created", 4, 3, &typesv1.Reading{First: true, Mapping: 1}))
+	r.gets(0, ingested("a", "active", 4, 5, &typesv1.Reading{Last: true, Mapping: 1}))
+	// A copy of the release runs beside this one.
+	r.gets(0, ingested("a", "created", 5, 3, only(1)))
+	r.gets(effectAlreadyRead, ingested("a", "created", 5, 3, nil))
+	r.gets(0, ingested("a", "active", 6, 3, nil))
+
+	r.gets(effectAdopted, ingested("b", "created", 7, 0, nil))
+	again := &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: 1, From: 7}
+	if res := r.gets(effectAlreadyRead, ingested("b", "created", 7, 0, again)); !res.GetKept() {
+		t.Errorf("b may have records before the start of the run, but: %v", res)
+	}
+	again.Again, again.From = 2, 0
+	r.gets(effectAdopted, ingested("b", "active", 3, 0, again))
+	r.gets(effectAlreadyRead, ingested("b", "active", 3, 0, again)) // a retry
+	r.gets(0, ingested("b", "created", 7, 0, again))
+}
+
+func TestWhatAnErasureHidesIsCounted(t *testing.T) {
+	r := newReader(t)
+	twin := ""
+	for n := 0; groupOf(Key{ID: twin}) != groupOf(Key{ID: "a"}); n++ {
+		twin = numbered("b", n)
+	}
+	r.gets(effectAdopted, ingested("a", "created", 9, 0, only(1)))
+	r.do(eraseCommand(r.index, "a"))
+	r.gets(effectMaybeErased, ingested(twin, "created", 8, 0, only(1)))
+	r.gets(effectMaybeErased, ingested("a", "created", 9, 0, &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: 1}))
+	r.gets(effectAdopted, ingested("c", "created", 7, 0, only(1)))
+	r.gets(effectAdopted, ingested(twin, "active", 10, 0, only(1)))
+
+	r.s.marks.limit = 3 // so that the marks of the groups become one
+	for n, id := range []string{"d", "e", "f"} {
+		r.gets(effectAdopted, ingested(id, "created", 20+uint64(n), 0, only(1)))
+		r.do(eraseCommand(r.index, id))
+	}
+	if r.gets(effectMaybeErased, ingested("g", "created", 6, 0, only(1))); r.dropped() != 3 {
+		t.Errorf("%d steps are counted", r.dropped())
+	}
+}
+
+func TestForgottenIdentifiersKnowTheirMapping(t *testing.T) {
+	r := newReader(t)
+	for line, id := range []string{"a", "b"} {
+		r.gets(effectAdopted, ingested(id, "completed", uint64(line), 0, only(uint32(line)+1)))
+	}
+	for range 2 { // they are pruned, and then forgotten
+		r.now = r.now.Add(2*time.Hour + DedupeWindow)
+		due, _ := r.s.Due(r.now, 100)
+		for _, d := range due {
+			r.do(d.Command())
+		}
+	}
+	a, b := r.gets(effectAlreadyRead, ingested("a", "completed", 0, 0, only(2))), r.gets(effectAlreadyRead, ingested("b", "completed", 1, 0, only(2)))
+	if !a.GetOtherMapping() || b != nil || r.s.marks.tree.Len() != 1 {
+		t.Errorf("%v for the record of the first mapping, %v for that of the second", a, b)
+	}
+	r.gets(effectAdopted, ingested("a", "completed", 0, 0, &typesv1.Reading{First: true, Last: true, Mapping: 2, Again: 1}))
+}
+
+func TestTimesThatPutAStepOutOfOrder(t *testing.T) {
+	r, line := newReader(t), uint64(0)
+	at := func(id, state string, ago time.Duration) *statev1.Command {
+		line++
+		cmd := ingested(id, state, line, 0, &typesv1.Reading{First: true, Last: true, Mapping: 1, SkewMillis: 1000, AllowedSkewMillis: 60_000})
+		cmd.GetStep().EventTime = r.now.Add(-ago).UnixNano()
+		return cmd
+	}
+	r.gets(effectAdopted, at("a", "created", -1000*time.Hour))
+	r.gets(0, at("a", "active", 0)) // the future does not count
+	r.gets(effectUnchanged, at("a", "active", time.Hour))
+	r.gets(0, at("a", "completed", 30*time.Second))
+	r.gets(effectOutOfOrder, at("a", "active", 2*time.Second))
+	r.gets(0, at("a", "cancelled", 0))
+	if want := []string{"__unknown__ cancelled false"}; !slices.Equal(jobHistory(r.s, "a")[3:], want) {
+		t.Errorf("the history is %q", jobHistory(r.s, "a"))
+	}
+	r.now = r.now.Add(90 * time.Minute)
+	due, _ := r.s.Due(r.now, 100)
+	for _, d := range due {
+		r.do(d.Command())
+	}
+	if r.gets(effectOutOfOrder, at("a", "created", 3*time.Hour)); jobHistory(r.s, "a") != nil || r.dropped() != 2 {
+		t.Errorf("the pruned job has %q, and %d steps are counted", jobHistory(r.s, "a"), r.dropped())
+	}
+}
+
+func TestHolesAreBounded(t *testing.T) {
+	r := newReader(t)
+	version := func(n uint64) *statev1.Command {
+		cmd := ingested("a", "created", n, 0, only(1))
+		cmd.GetStep().Observation.Position.Global = false
+		return cmd
+	}
+	for n := range uint64(maxHoles + 1) {
+		r.do(version(2*n + 1))
+	}
+	r.gets(effectAlreadyRead, version(0))
+	r.gets(effectOutOfOrder, version(2))
+	r.gets(effectAlreadyRead, version(2))
+	r.gets(effectAlreadyRead, version(3))
+}

@@ -1,0 +1,65 @@
+package ingest
+
+import (
+	"time"
+
+	"github.com/spexio/spex/client"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// What the log says once in a run.
+const (
+	noteOutOfOrder = "records are out of order, as in an export with the newest first, or an older file after a newer one: their steps are dropped. " +
+		"Put them in order, oldest first, and use --read-again. If only clocks differ, set clock_skew in the mapping"
+	noteMaybeErased  = "steps are dropped that may be of erased instances: Spex keeps no identifiers of these, and cannot tell for sure"
+	noteOtherMapping = "the mapping has changed since records were read: they count as they were mapped then. To judge those of a file or topic anew, use --read-again"
+	noteKept         = "instances are not judged anew, since they have steps from programs, from other mappings, or from before the start of this input"
+	noteWentBack     = "gap: Spex was restored or recovered, and lacks what was read since its backup, unless this input has it all. " +
+		"Ingest those files again, oldest first, and with --read-again if newer ones came before them"
+	noteEndsEarly = "gap: instances that were judged anew had later steps than this run has read: ingest the rest of their records, oldest first"
+)
+
+// noteDropped counts and logs what the response to a step says about records that are not judged. The caller holds p.mu.
+func (p *Pipeline) noteDropped(it *item, r *spexv1.StepResponse) {
+	switch r.Effect {
+	case client.EffectOutOfOrder:
+		if p.sayOnce(noteOutOfOrder); p.badLog.Allow() {
+			args := []any{"place", it.place.String(), "instance", it.step.Id}
+			if it.step.EventTime != nil {
+				args = append(args, "event_time", it.step.EventTime.AsTime().Format(time.RFC3339Nano))
+			}
+			p.Log.Warn("dropped a step that is out of order", args...)
+		}
+	case client.EffectMaybeErased:
+		p.sayOnce(noteMaybeErased, "place", it.place.String())
+	}
+	if r.Reading.GetOtherMapping() {
+		if p.sayOnce(noteOtherMapping); r.Effect == client.EffectAlreadyRead || r.Duplicate {
+			p.counts.OtherMapping++
+		}
+	}
+	if r.Reading.GetKept() {
+		p.counts.Kept++
+		p.sayOnce(noteKept, "first", it.step.Id)
+	}
+	if len(r.Reading.GetReplaced()) > 0 {
+		p.counts.Replaced++
+		p.readings.replaced(r.Reading)
+	}
+}
+
+// sayOnce logs a warning unless the run has done so. The caller holds p.mu.
+func (p *Pipeline) sayOnce(note string, args ...any) {
+	if !p.noted[note] {
+		p.noted[note] = true
+		p.Log.Warn(note, args...)
+	}
+}
+
+// noteGap counts a gap that the source does not know of.
+func (p *Pipeline) noteGap(note string) {
+	p.count(func(*Counts) {
+		p.gaps++
+		p.sayOnce(note)
+	})
+}

@@ -1,0 +1,29 @@
+package mapping
+
+import (
+	"fmt"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// ClockSkew is by how much the event time of a step must be before that of an earlier one for it to be out of order. Allowed is for a step
+// that the specification allows, and Any for the others. With the zero value, no step is.
+type ClockSkew struct{ Any, Allowed time.Duration }
+
+// defaultClockSkew trusts a step that fits its instance more than the clocks of its producers. One that does not fit is more likely
+// out of order than a deviation, unless it is the race of two producers.
+var defaultClockSkew = ClockSkew{Any: time.Second, Allowed: 5*time.Minute + time.Millisecond}
+
+func (p parser) clockSkew(n *yaml.Node) (ClockSkew, error) {
+	text, err := p.text("clock_skew", n)
+	if err != nil || text == "any" {
+		return ClockSkew{}, err
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 {
+		return ClockSkew{}, p.fail(n, fmt.Sprintf("clock_skew is %.40q", text), "give a duration such as 30s or 2h, or any")
+	}
+	d = min(d, 100*365*24*time.Hour) + time.Millisecond // the limit itself is in order
+	return ClockSkew{d, d}, nil
+}

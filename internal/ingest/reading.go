@@ -1,0 +1,135 @@
+package ingest
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/ingest/source"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// The bits of an index of readings.shared.
+const (
+	firstStep = 1 << iota
+	lastStep
+	inOrder
+	allReadings
+)
+
+// readings tells Spex how each step was read. attach is for one goroutine at a time, and the other methods for any.
+type readings struct {
+	mapping *mapping.Mapping
+	// again is when the run began if it reads again, and otherwise 0.
+	again int64
+	// shared has the messages that steps share. It is nil while the cluster does not know the field.
+	shared atomic.Pointer[[allReadings]*typesv1.Reading]
+
+	// mu guards the fields below, which are for a run that reads again.
+	mu sync.Mutex
+	// spans has what the run has read of each source, and latest its latest event time.
+	spans  map[string]span
+	latest int64
+	// owed has how far the replaced instances had come in each source.
+	owed map[string]debt
+}
+
+type span struct{ first, last uint64 }
+
+type debt struct {
+	major uint64
+	// until is the latest event time, or 0 if there was none.
+	until int64
+}
+
+// begin makes steps have readings from now on. recovered is the last recovery that the run knows of.
+func (rs *readings) begin(recovered int64) {
+	var all [allReadings]*typesv1.Reading
+	for i := range all {
+		all[i] = &typesv1.Reading{First: i&firstStep != 0, Last: i&lastStep != 0, Mapping: rs.mapping.Checksum, Again: rs.again, Recovered: recovered}
+		if skew := rs.mapping.ClockSkew; i&inOrder == 0 {
+			all[i].SkewMillis, all[i].AllowedSkewMillis = uint64(skew.Any.Milliseconds()), uint64(skew.Allowed.Milliseconds())
+		}
+	}
+	rs.shared.Store(&all)
+}
+
+// attach gives the steps of a record their readings.
+func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) {
+	shared := rs.shared.Load()
+	if shared == nil {
+		return
+	}
+	if rs.again != 0 {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		rs.pass(rs.mapping.SourceOf(r.Position.Stream), r.Position.Offset)
+	}
+	for i, step := range steps {
+		at := step.Position
+		if at == nil {
+			continue
+		}
+		sibling := func(o *spexv1.TransitionRequest) bool {
+			return o.Id == step.Id && o.Position.GetSource() == at.Source && o.Position.GetMajor() == at.Major
+		}
+		kind := 0
+		if !slices.ContainsFunc(steps[:i], sibling) {
+			kind |= firstStep
+		}
+		if !slices.ContainsFunc(steps[i+1:], sibling) {
+			kind |= lastStep
+		}
+		if !at.Global || r.Kind != source.Change || rs.mapping.Source.OfRows() {
+			kind |= inOrder
+		}
+		if step.Reading = shared[kind]; rs.again == 0 {
+			continue
+		}
+		step.Reading = proto.CloneOf(step.Reading)
+		if step.Reading.From = rs.pass(at.Source, at.Major).first; !at.Global {
+			step.Reading.From = at.Major
+		}
+		if step.EventTime != nil {
+			rs.latest = max(rs.latest, step.EventTime.AsTime().UnixNano())
+		}
+	}
+}
+
+// pass notes that a position is read.
+func (rs *readings) pass(source string, major uint64) span {
+	s, known := rs.spans[source]
+	if !known {
+		s.first = major
+	}
+	s.last = max(s.last, major)
+	rs.spans[source] = s
+	return s
+}
+
+// replaced notes what the run must read to bring back the steps of an instance.
+func (rs *readings) replaced(res *typesv1.ReadingResult) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, at := range res.GetReplaced() {
+		d := rs.owed[at.Source]
+		rs.owed[at.Source] = debt{max(d.major, at.Major), max(d.until, res.GetReplacedUntil())}
+	}
+}
+
+// endsEarly reports whether replaced instances had steps that are later than all that the run has read. The same records may have
+// come in another input, such as a sorted copy: then their times tell.
+func (rs *readings) endsEarly() bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for source, d := range rs.owed {
+		if s, known := rs.spans[source]; (!known || s.last < d.major) && (d.until == 0 || rs.latest < d.until) {
+			return true
+		}
+	}
+	return false
+}

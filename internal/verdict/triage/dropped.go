@@ -1,0 +1,32 @@
+package triage
+
+import (
+	"fmt"
+
+	"github.com/spexio/spex/internal/text/wording"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// droppedSteps adds up the steps of spex ingest that the shards have dropped. A shard gives all that it has dropped as the total,
+// and those that were read again since as the count: after a split, these may be on different shards.
+func (f Findings) droppedSteps(spec string, req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
+	for _, k := range [...]struct{ kind, text string }{
+		{OutOfOrder, "Ingest has dropped %s that came after later ones: put the records in order, and see 'spex ingest --read-again'."},
+		{MaybeErased, "Ingest has dropped %s that may be of erased instances."},
+	} {
+		var all, mended uint64
+		var newest *spexv1.Occurrence
+		for _, b := range f.BlindSpots {
+			if b.Kind != k.kind || b.Spec != spec {
+				continue
+			}
+			if all, mended = all+b.Total, mended+b.Count; newest == nil || nanos(b.Example.GetTime()) > nanos(newest.GetTime()) {
+				newest = b.Example
+			}
+		}
+		if all > mended && nanos(newest.GetTime()) >= nanos(req.GetSince()) {
+			list = append(list, &spexv1.BlindSpot{Kind: k.kind, Spec: spec, Count: all - mended, Example: newest, Text: fmt.Sprintf(k.text, wording.Count(all-mended, "step"))})
+		}
+	}
+	return list
+}
