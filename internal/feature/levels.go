@@ -101,6 +101,9 @@ const (
 	// Adoption: the record that adopts an instance is judged, also against the state in which it was pruned. Totals are unknown only
 	// where unseen steps may have changed them, and a rule is unchecked where the action of a step is in doubt.
 	Adoption = 9
+	// Readings: the steps of spex ingest say how they were read. A shard counts those that it drops, and replaces the instances of a
+	// source that is read again.
+	Readings = 9
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

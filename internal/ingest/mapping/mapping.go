@@ -26,6 +26,10 @@ type Mapping struct {
 	StopOnBadRecord bool
 	// Delay is how long after an event its record may reach the source. The watermark stays behind by so much.
 	Delay time.Duration
+	// ClockSkew says when a record is out of order.
+	ClockSkew ClockSkew
+	// Checksum stands for all that decides which steps a record is. It is not 0.
+	Checksum uint32
 
 	// notation is what the mapping says about times and amounts.
 	notation             eventlog.Notation

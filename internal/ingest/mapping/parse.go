@@ -22,7 +22,7 @@ import (
 const MaxBytes = 1 << 20
 
 var (
-	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record", "delay", "time_zone", "time_format", "decimal_mark"}
+	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay"}
 	stepKeys    = []string{"spec", "when", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta"}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
@@ -70,7 +70,7 @@ func syntaxHint(text []byte) string {
 }
 
 func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
-	m := &Mapping{Delay: defaultDelay, Unknown: Adopt}
+	m := &Mapping{Unknown: Adopt, ClockSkew: defaultClockSkew, Delay: defaultDelay}
 	err := p.entries("a mapping", root, mappingKeys, func(key, value *yaml.Node) (err error) {
 		var word string
 		switch key.Value {
@@ -91,6 +91,8 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 			m.OnDelete, err = p.onDelete(value)
 		case "delay":
 			m.Delay, err = p.delay(value)
+		case "clock_skew":
+			m.ClockSkew, err = p.clockSkew(value)
 		case "on_bad_record":
 			word, err = p.oneOf("on_bad_record", value, "skip", "stop")
 			m.StopOnBadRecord = word == "stop"
@@ -113,6 +115,7 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 	case m.Steps == nil:
 		return nil, p.fail(root, "steps is missing", stepsExample)
 	}
+	m.Checksum = checksum(root)
 	return m, nil
 }
 

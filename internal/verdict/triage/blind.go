@@ -33,6 +33,8 @@ const (
 	Truncated      = "truncated"
 	Upgrade        = "upgrade"
 	OldCatalog     = "catalog"
+	OutOfOrder     = "out_of_order"
+	MaybeErased    = "maybe_erased"
 )
 
 // Incomplete returns the first blind spot for which a list may lack deviations or have them in a wrong state, or nil.
@@ -109,6 +111,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 		if c.Pending > 0 {
 			add(Pending, c.Spec, c.Pending, "Not judged yet: %s.", wording.Count(c.Pending, "step")).Where = "awaiting > 0"
 		}
+		list = append(list, f.droppedSteps(c.Spec, req)...)
 		if newest.Number == 0 || f.Uncounted {
 			continue
 		}

@@ -2197,7 +2197,8 @@ type Observation struct {
 	Meta       string `protobuf:"bytes,8,opt,name=meta,proto3" json:"meta,omitempty"`
 	EventClock bool   `protobuf:"varint,9,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	// Why the leader has no memory for a new instance; empty if it has. Only the shard knows whether the step begins one.
-	NoMemory      string `protobuf:"bytes,10,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"`
+	NoMemory      string      `protobuf:"bytes,10,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"`
+	Reading       *v1.Reading `protobuf:"bytes,11,opt,name=reading,proto3" json:"reading,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2300,6 +2301,13 @@ func (x *Observation) GetNoMemory() string {
 		return x.NoMemory
 	}
 	return ""
+}
+
+func (x *Observation) GetReading() *v1.Reading {
+	if x != nil {
+		return x.Reading
+	}
+	return nil
 }
 
 // EndHold ends the wait of the held steps of an identifier whose time to wait has
@@ -6593,7 +6601,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x12 \n" +
 	"\vquiet_until\x18\xf5\x03 \x01(\x03R\n" +
 	"quietUntil\x12=\n" +
-	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xf6\x03\n" +
+	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xa8\x04\n" +
 	"\vObservation\x123\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +
 	"\n" +
@@ -6607,7 +6615,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vevent_clock\x18\t \x01(\bR\n" +
 	"eventClock\x12\x1b\n" +
 	"\tno_memory\x18\n" +
-	" \x01(\tR\bnoMemory\"\x89\x01\n" +
+	" \x01(\tR\bnoMemory\x120\n" +
+	"\areading\x18\v \x01(\v2\x16.spex.types.v1.ReadingR\areading\"\x89\x01\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MODE_SKIP_UNKNOWN\x10\x01\x12\x0e\n" +
@@ -7046,13 +7055,14 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	nil,                            // 81: spex.state.v1.InitInstance.MetaEntry
 	nil,                            // 82: spex.state.v1.MockInstance.MetaEntry
 	(*v1.Position)(nil),            // 83: spex.types.v1.Position
-	(*v1.Judgement)(nil),           // 84: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 85: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 86: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 87: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 88: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 89: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 90: spex.types.v1.Grant
+	(*v1.Reading)(nil),             // 84: spex.types.v1.Reading
+	(*v1.Judgement)(nil),           // 85: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 86: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 87: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 88: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 89: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 90: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 91: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
@@ -7123,78 +7133,79 @@ var file_spex_state_v1_command_proto_depIdxs = []int32{
 	2,   // 65: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
 	83,  // 66: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
 	83,  // 67: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	14,  // 68: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	14,  // 69: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	82,  // 70: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	14,  // 71: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	20,  // 72: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	84,  // 73: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	20,  // 74: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	20,  // 75: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	14,  // 76: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	85,  // 77: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	26,  // 78: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	85,  // 79: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	86,  // 80: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	27,  // 81: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	29,  // 82: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	30,  // 83: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	25,  // 84: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 85: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	87,  // 86: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	25,  // 87: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 88: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	25,  // 89: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	87,  // 90: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	25,  // 91: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	25,  // 92: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 93: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	38,  // 94: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	88,  // 95: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	20,  // 96: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	44,  // 97: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	45,  // 98: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	43,  // 99: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	40,  // 100: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	25,  // 101: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	44,  // 102: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 103: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	13,  // 104: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	13,  // 105: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	86,  // 106: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	85,  // 107: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	85,  // 108: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	13,  // 109: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	85,  // 110: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	85,  // 111: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	85,  // 112: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	25,  // 113: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 114: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	25,  // 115: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 116: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	25,  // 117: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	25,  // 118: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	87,  // 119: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	25,  // 120: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 121: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	37,  // 122: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	66,  // 123: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	25,  // 124: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	25,  // 125: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	25,  // 126: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	85,  // 127: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	89,  // 128: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	90,  // 129: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	68,  // 130: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 131: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	40,  // 132: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	13,  // 133: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	78,  // 134: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	135, // [135:135] is the sub-list for method output_type
-	135, // [135:135] is the sub-list for method input_type
-	135, // [135:135] is the sub-list for extension type_name
-	135, // [135:135] is the sub-list for extension extendee
-	0,   // [0:135] is the sub-list for field type_name
+	84,  // 68: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	14,  // 69: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	14,  // 70: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	82,  // 71: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	14,  // 72: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	20,  // 73: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	85,  // 74: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	20,  // 75: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	20,  // 76: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	14,  // 77: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	86,  // 78: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	26,  // 79: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	86,  // 80: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	87,  // 81: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	27,  // 82: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	29,  // 83: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	30,  // 84: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	25,  // 85: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 86: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	88,  // 87: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	25,  // 88: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 89: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	25,  // 90: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	88,  // 91: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	25,  // 92: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	25,  // 93: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	86,  // 94: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	38,  // 95: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	89,  // 96: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	20,  // 97: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	44,  // 98: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	45,  // 99: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	43,  // 100: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	40,  // 101: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	25,  // 102: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	44,  // 103: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 104: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	13,  // 105: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	13,  // 106: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	87,  // 107: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	86,  // 108: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	86,  // 109: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	13,  // 110: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	86,  // 111: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	86,  // 112: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	86,  // 113: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	25,  // 114: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	86,  // 115: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	25,  // 116: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	86,  // 117: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	25,  // 118: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	25,  // 119: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	88,  // 120: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	25,  // 121: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 122: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	37,  // 123: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	66,  // 124: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	25,  // 125: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	25,  // 126: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	25,  // 127: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	86,  // 128: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	90,  // 129: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	91,  // 130: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	68,  // 131: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 132: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	40,  // 133: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	13,  // 134: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	78,  // 135: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	136, // [136:136] is the sub-list for method output_type
+	136, // [136:136] is the sub-list for method input_type
+	136, // [136:136] is the sub-list for extension type_name
+	136, // [136:136] is the sub-list for extension extendee
+	0,   // [0:136] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
