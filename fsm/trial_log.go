@@ -24,6 +24,7 @@ func NewTrial(def *typesv1.Specification) (*Trial, error) {
 	t.spec.namedFrontiers() // it would refuse the limit below
 	t.spec.definition.HistoryLimit = math.MaxInt32
 	t.shard.now, t.shard.applied = 1, 1
+	t.shard.reports.Retain(maxTrialReports)
 	return t, nil
 }
 
@@ -58,6 +59,9 @@ func (t *Trial) Step(c *statev1.Step) (refusal *Error) {
 	return s.takeStep(rec.key, rec, c, req).Err
 }
 
+// Reports returns a number that grows with each deviation and finding.
+func (t *Trial) Reports() uint64 { return t.shard.reports.Last() }
+
 // Checked is a step about which End has something to say.
 type Checked struct {
 	StepView
@@ -91,6 +95,7 @@ func (t *Trial) End(quietUntil int64, visit func(*Checked)) {
 	s.records.dropCache()
 	if s.reports.Last() > maxTrialReports {
 		s.reports = reports.New()
+		s.reports.Retain(maxTrialReports)
 		s.outbox.Clear()
 	}
 }

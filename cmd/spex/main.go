@@ -30,6 +30,7 @@ func quietGRPC() {
 func runMain() int {
 	quietGRPC()
 	var hangups hangups
+	var ending ending
 	ctx, stop := hangups.endContext()
 	defer stop()
 
@@ -50,6 +51,7 @@ func runMain() int {
 		},
 		Now:        time.Now,
 		TakeHangup: hangups.takeOver,
+		TakeTime:   ending.takeTime,
 	}
-	return run(ctx, a, os.Args[1:])
+	return ending.await(ctx, os.Stderr, func() int { return run(ctx, a, os.Args[1:]) })
 }

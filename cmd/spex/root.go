@@ -32,6 +32,8 @@ branching bisimilarity against the specification.
 Results go to stdout, logs and progress to stderr. The exit status is 0 for
 success, 1 when the result is "no" (not equivalent, or deviations with
 --fail-on-deviation), 2 for a wrong command line, and 3 when the command failed.
+A signal ends a command within a second. One that must first store or clean up says
+so, and a second signal ends it at once.
 
 A cluster that runs with --auth on requires a token: name its file in SPEX_TOKEN_FILE.`
 

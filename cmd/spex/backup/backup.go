@@ -102,6 +102,7 @@ cluster stay, also of the one that this cluster was restored from.`,
 				return err
 			}
 			ctx := cmd.Context()
+			a.EndsSlowly("removing the unfinished backup", nil)
 			return withClient(ctx, a, func(c *client.Client) error {
 				seen := startMeter(a, "backing up", 0)
 				m, err := backup.CreateWith(ctx, c, s, backup.CreateOptions{Now: a.Now, Progress: seen.add, Counted: seen.count})

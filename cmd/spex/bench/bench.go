@@ -111,6 +111,7 @@ has NAME:PASSWORD.`,
 			if err := f.complete(); err != nil {
 				return err
 			}
+			a.EndsSlowly("cleaning up", nil)
 			return runBench(cmd.Context(), a, f)
 		},
 	}

@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"io"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -34,6 +35,8 @@ type App struct {
 	Now func() time.Time
 	// TakeHangup makes SIGHUP call a function in place of ending the command. It may be nil.
 	TakeHangup func(func())
+	// TakeTime makes the process wait for the command after a signal, and call say if that lasts. It may be nil.
+	TakeTime func(say func())
 
 	Options Options
 	// command is the command that cobra has chosen, or nil before that.
@@ -71,6 +74,22 @@ func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) i
 	a.command = cmd
 	defer a.Flush()
 	return a.report(err)
+}
+
+// EndsSlowly is for a command that has work to do after a signal; any other is ended within a second. If the work lasts, a
+// line says what the command is doing: in the log, or without one on stderr.
+func (a *App) EndsSlowly(doing string, log *slog.Logger) {
+	if a.TakeTime == nil {
+		return
+	}
+	line, stderr := doing+"; a second signal ends it at once", a.Stderr
+	a.TakeTime(func() {
+		if log != nil {
+			log.Info(line)
+		} else {
+			Printf(stderr, "spex: %s\n", line)
+		}
+	})
 }
 
 // AddFlags adds the flags that every command takes to cmd and all commands below it.

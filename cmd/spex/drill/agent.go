@@ -89,6 +89,7 @@ Anyone who knows the token can do all of this. The agent listens on loopback unl
 			if len(args) > 0 && cmd.ArgsLenAtDash() != 0 {
 				return cli.Usagef("write the command of the node or service after --")
 			}
+			a.EndsSlowly("undoing the faults", nil)
 			return runAgent(cmd.Context(), a, f, args)
 		},
 	}

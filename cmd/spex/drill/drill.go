@@ -89,6 +89,7 @@ undone.`,
   spex drill --ask --faults isolate --html drill.html`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			a.EndsSlowly("undoing the faults and cleaning up", nil)
 			if !cmd.Flags().Changed("seed") {
 				f.seed = rand.Uint64()
 			}

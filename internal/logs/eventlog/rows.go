@@ -160,7 +160,7 @@ func (s *tableSource) lastNeeded() int {
 func (s *tableSource) addEvent(row []string, line, n int, activity string) error {
 	l, c := s.log, &s.cases[n]
 	if c.events >= maxCaseEvents {
-		return l.fail(line, nil, fmt.Sprintf("the case %q has more than %d events", s.key(row), maxCaseEvents), "")
+		return l.fail(line, nil, fmt.Sprintf("the case %q has more than %d events", s.key(row), maxCaseEvents), "if these are the events of many cases, name another column with --case")
 	}
 	if err := l.spend(eventBytes, line); err != nil {
 		return err

@@ -107,7 +107,13 @@ func (j *Judge) Check(c eventlog.Case, end time.Time) Result {
 func (j *Judge) check(trial *fsm.Trial, c eventlog.Case, end time.Time) Result {
 	p := j.reading.Plan(c)
 	res := Result{Adopted: p.Start.Adopted}
-	stored, refusal := j.judge(trial, &p, end, func(s *fsm.Checked) { res.add(&p, s) })
+	before := trial.Reports()
+	stored, refusal := j.judge(trial, &p, end, func(s *fsm.Checked) {
+		if many := int(trial.Reports() - before); res.Findings == nil && many > maxCaseFindings/10 {
+			res.Findings = make([]Finding, 0, many+1) // to let it grow would take five times the memory
+		}
+		res.add(&p, s)
+	})
 	reached := 0
 	if stored > 0 {
 		reached = p.Reached(stored - 1)
@@ -149,6 +155,11 @@ func (j *Judge) judge(trial *fsm.Trial, p *Plan, end time.Time, visit func(*fsm.
 	return stored, refusal
 }
 
+// maxCaseFindings bounds the memory for one case: each finding needs about 2 KB until the case ends.
+const maxCaseFindings = 10_000
+
+const tooManyFindings = "the check of a case ends after about 10,000 findings: if it has the events of many cases, name another column with --case"
+
 // store stores the steps of a plan as a cluster would. It returns their number, with the first one, and why the next is refused.
 func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {
 	const outOfRange = "the time is out of range: times from 1678 to 2261 can be kept"
@@ -158,8 +169,11 @@ func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {
 	if err := trial.Begin(p.ID, p.Start.State, p.Start.Adopted, p.Meta, nanos(p.Start.Time), j.timed); err != nil {
 		return 0, err.Message
 	}
-	step := &j.step
+	step, before := &j.step, trial.Reports()
 	for i, s := range p.Steps {
+		if trial.Reports()-before >= maxCaseFindings {
+			return i + 1, tooManyFindings
+		}
 		at := p.EventOf(i).Time
 		if !storable(at) {
 			return i + 1, outOfRange

@@ -16,12 +16,14 @@ const (
 	maxGroup  = 64
 	// maxSwaps bounds the orders of one case that are judged for its rules.
 	maxSwaps = 8
+	// maxTiedEvents bounds the events of such a case: each order is a copy of it, and is judged anew.
+	maxTiedEvents = 10_000
 )
 
 // markTied marks the findings of a case that another order of its equal times avoids.
 func (j *Judge) markTied(c eventlog.Case, end time.Time, findings []Finding) {
 	found := deviations(findings)
-	if found == 0 || !slices.ContainsFunc(c.Events, func(e eventlog.Event) bool { return e.Tied }) {
+	if found == 0 || len(c.Events) > maxTiedEvents || !slices.ContainsFunc(c.Events, func(e eventlog.Event) bool { return e.Tied }) {
 		return
 	}
 	type place struct {

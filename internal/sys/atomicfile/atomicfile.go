@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
 )
 
 // WriteFile replaces the content of the file at path with data; see Write.
@@ -41,7 +42,9 @@ func Write(path string, perm os.FileMode, fill func(io.Writer) error) (err error
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
+	unfinished.Store(tmp.Name(), nil)
 	defer func() {
+		defer unfinished.Delete(tmp.Name())
 		if err != nil {
 			// fillAndSync may have closed the file already. An error of Close is ignored, so that
 			// the caller gets the error that made Write fail.
@@ -59,6 +62,16 @@ func Write(path string, perm os.FileMode, fill func(io.Writer) error) (err error
 		return fmt.Errorf("write %s: the content is in place, but syncing its directory failed: %w", path, err)
 	}
 	return nil
+}
+
+// unfinished has the names of the temporary files that are being written.
+var unfinished sync.Map
+
+// Abandon removes the temporary files of the calls of Write that are under way, for a process that ends without waiting for them.
+func Abandon() {
+	for name := range unfinished.Range {
+		_ = os.Remove(name.(string))
+	}
 }
 
 // fillAndSync writes the content of the temporary file, syncs it to disk and closes it.

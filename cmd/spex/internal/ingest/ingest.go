@@ -213,6 +213,9 @@ func RunPipeline(ctx context.Context, a *cli.App, o ingest.Options, listen strin
 	if progress {
 		defer a.StartProgress(func() string { return ingestProgress(p.Counts()) }).Stop()
 	}
+	if o.Look == nil {
+		a.EndsSlowly("storing what has been read", o.Log)
+	}
 	err = p.Run(ctx)
 	return p.Counts(), err
 }

@@ -168,6 +168,9 @@ func (c *logCheck) read(cmd *cobra.Command, a *cli.App, log *eventlog.Log, path 
 	return summary, cmp.Or(judgeErr, err)
 }
 
+// longCase is the number of events from which a case makes memory matter more than speed.
+const longCase = 50_000
+
 func (c *logCheck) judge(ctx context.Context, each func(*logcheck.Result) error) (*logcheck.Summary, error) {
 	cases := func(yield func(eventlog.Case, error) bool) {
 		first := true
@@ -176,6 +179,9 @@ func (c *logCheck) judge(ctx context.Context, each func(*logcheck.Result) error)
 				err = c.clock.see(one, first)
 			}
 			c.values.see(one)
+			if len(one.Events) > longCase {
+				debug.SetGCPercent(logfile.GCPercent)
+			}
 			if first = false; !yield(one, err) {
 				return
 			}

@@ -98,6 +98,7 @@ func runDev(ctx context.Context, a *cli.App, o *devOptions) (err error) {
 	if err := o.httpPorts(first); err != nil {
 		return err
 	}
+	a.EndsSlowly("stopping the nodes", nil)
 	logger, err := o.log.Detach(a)
 	if err != nil {
 		return err

@@ -250,6 +250,7 @@ func runServer(ctx context.Context, a *cli.App, o *serverOptions) error {
 	if err != nil {
 		return err
 	}
+	a.EndsSlowly("handing over and closing the data", logger)
 	if err := failpoint.Load(logger); err != nil {
 		return cli.Usagef("%v", err)
 	}

@@ -72,6 +72,7 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, wat
 	}
 	d := ingest.NewDiscovery(name)
 	options.Look = d.Look
+	a.EndsSlowly("writing the specification of what has been read", nil)
 	counts, err := ingestcmd.RunPipeline(ctx, a, options, "", true)
 	if err != nil {
 		return err
