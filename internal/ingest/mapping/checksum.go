@@ -11,7 +11,7 @@ import (
 
 // checksum returns Mapping.Checksum. Spex keeps it, so a change here makes every mapping count as edited.
 func checksum(root *yaml.Node) uint32 {
-	text := canonical(root, "name", "source", "on_bad_record", "clock_skew")
+	text := canonical(root, "name", "source", "on_bad_record", "clock_skew", "delay")
 	return max(crc32.ChecksumIEEE([]byte(text)), 1)
 }
 

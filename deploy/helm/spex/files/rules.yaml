@@ -185,6 +185,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Spex: a part of the deviations cannot be read, so the other alerts may miss them"
+      - alert: SpexSourceBehind
+        expr: max by (cluster, job, namespace, exported_namespace, specification) (spex_blind_spots{kind="source_behind"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Spex: a source of {{ $labels.specification }} is behind or stopped, so its deadlines are not checked"
       - alert: SpexForbiddenSteps
         # In the last half hour, and also in the day before it. Unlike SpexDeviations, a rejection does not end it.
         # The last line ends it when the specification is deleted.
