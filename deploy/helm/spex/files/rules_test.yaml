@@ -182,6 +182,7 @@ tests:
       - {series: 'spex_deviations_by_state{instance="n1", namespace="shop", specification="order", kind="step", state="known"}', values: "1x50"}
       - {series: 'spex_blind_spots{instance="n1", namespace="shop", specification="order", kind="rule_never_ran"}', values: "1x50"}
       - {series: 'spex_blind_spots{instance="n1", namespace="shop", kind="shard"}', values: "_x20 1x30"}
+      - {series: 'spex_blind_spots{instance="n1", namespace="shop", specification="order", kind="source_behind"}', values: "_x20 1x30"}
     alert_rule_test:
       - {eval_time: 4m, alertname: SpexDeviationsOpen, exp_alerts: []}
       - eval_time: 6m
@@ -192,5 +193,7 @@ tests:
       - {eval_time: 12m, alertname: SpexDeviationsOpen, exp_alerts: []}
       - {eval_time: 19m, alertname: SpexDeviationBack, exp_alerts: []}
       - {eval_time: 21m, alertname: SpexDeviationBack, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: a deviation of order has happened again after it was fixed"}}]}
+      - {eval_time: 30m, alertname: SpexSourceBehind, exp_alerts: []}
+      - {eval_time: 36m, alertname: SpexSourceBehind, exp_alerts: [{exp_labels: {severity: warning, namespace: shop, specification: order}, exp_annotations: {summary: "Spex: a source of order is behind or stopped, so its deadlines are not checked"}}]}
       - {eval_time: 30m, alertname: SpexListIncomplete, exp_alerts: []}
       - {eval_time: 36m, alertname: SpexListIncomplete, exp_alerts: [{exp_labels: {severity: warning, namespace: shop}, exp_annotations: {summary: "Spex: a part of the deviations cannot be read, so the other alerts may miss them"}}]}
