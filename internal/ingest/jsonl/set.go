@@ -278,7 +278,8 @@ func (s *fileSet) trace(list []entry) error {
 		}
 	}
 	for _, path := range lost {
-		s.f.noteGap("a file is truncated or gone, and no rotated file has its lines: any that were not read yet are lost", "file", path, "after_line", moved[path].Last.Line)
+		s.f.noteGap("a file is truncated or gone, and no rotated file has its lines: any that were not read yet are lost; "+
+			"the key rotated says which files are rotated ones", "file", path, "after_line", moved[path].Last.Line)
 	}
 	s.files = files
 	s.turnTo("")
