@@ -136,6 +136,11 @@ func TestTimesThatPutAStepOutOfOrder(t *testing.T) {
 		cmd.GetStep().EventTime = r.now.Add(-ago).UnixNano()
 		return cmd
 	}
+	r.gets(effectAdopted, at("private", "created", 0))
+	r.gets(effectOutOfOrder, at("private", "active", time.Hour))
+	if r.do(eraseCommand(r.index, "private")); r.mentions("private") > 0 {
+		t.Error("the count of dropped steps names an erased instance")
+	}
 	r.gets(effectAdopted, at("a", "created", -1000*time.Hour))
 	r.gets(0, at("a", "active", 0)) // the future does not count
 	r.gets(effectUnchanged, at("a", "active", time.Hour))
@@ -150,7 +155,7 @@ func TestTimesThatPutAStepOutOfOrder(t *testing.T) {
 	for _, d := range due {
 		r.do(d.Command())
 	}
-	if r.gets(effectOutOfOrder, at("a", "created", 3*time.Hour)); jobHistory(r.s, "a") != nil || r.dropped() != 2 {
+	if r.gets(effectOutOfOrder, at("a", "created", 3*time.Hour)); jobHistory(r.s, "a") != nil || r.dropped() != 3 {
 		t.Errorf("the pruned job has %q, and %d steps are counted", jobHistory(r.s, "a"), r.dropped())
 	}
 }
