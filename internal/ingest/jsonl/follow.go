@@ -114,7 +114,8 @@ func (f *follower) begin(ctx context.Context) error {
 
 // run reads until ctx ends or the sink fails.
 func (f *follower) run(ctx context.Context) error {
-	for ctx.Err() == nil {
+	// A round of a pattern has only the lines that were there when it began.
+	for round := time.Now(); ctx.Err() == nil; {
 		f.partials = jsonrecords.Partials{} // their pieces are behind the cursor
 		t, err := f.order.locate()
 		found := t != nil
@@ -133,7 +134,8 @@ func (f *follower) run(ctx context.Context) error {
 		case errors.Is(err, errNoFile):
 			return err
 		case err == nil && !found:
-			_ = f.caughtUp(ctx) // it fails only with ctx
+			_ = f.caughtUp(ctx, round) // it fails only with ctx
+			round = time.Now()
 		case err != nil && err != errLeft:
 			if ctx.Err() == nil && !errors.Is(err, errMoved) {
 				f.noteOutage(err)
@@ -144,10 +146,11 @@ func (f *follower) run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// caughtUp is the one place at which the follower has reached the end of all its files. It waits for the next look at them.
-func (f *follower) caughtUp(ctx context.Context) error {
+// caughtUp is the one place at which the follower has reached the end of all its files, as they were at a time. It
+// waits for the next look at them.
+func (f *follower) caughtUp(ctx context.Context, at time.Time) error {
 	f.noteOutage(nil)
-	source.Reached(f.sink, time.Now(), true)
+	source.Reached(f.sink, at, true)
 	return signal.Sleep(ctx, pollEvery)
 }
 
@@ -230,7 +233,7 @@ func (f *follower) fill(ctx context.Context, t *tail, p []byte) (int, error) {
 			f.noteOutage(nil)
 			err = signal.Sleep(ctx, pollEvery)
 		default:
-			err = f.caughtUp(ctx)
+			err = f.caughtUp(ctx, time.Now())
 		}
 		if err != nil {
 			return 0, err

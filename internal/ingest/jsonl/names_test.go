@@ -3,6 +3,7 @@
 package jsonl
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -137,6 +138,40 @@ func TestPatternWithoutFollow(t *testing.T) {
 		c.File += "l"
 		if err := read(w.Context(), c, w.options, w.store); err == nil || !strings.Contains(err.Error(), "matches the pattern") {
 			w.Error(err)
+		}
+	})
+}
+
+// timekeeper notes how many records it had when it was first told that a time is reached.
+type timekeeper struct {
+	*store
+	after   time.Time
+	records int
+}
+
+func (k *timekeeper) Reached(at time.Time, _ bool) {
+	k.with(func() {
+		if k.records == 0 && at.After(k.after) {
+			k.records = len(k.store.records)
+		}
+	})
+}
+
+func TestWatermarkWaitsForLinesThatCameDuringARound(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.play("write a.json 1; write b.json 2")
+		w.config.File, w.blocked = filepath.Join(filepath.Dir(w.config.File), "*.json"), make(chan struct{})
+		r, err := New(w.config, w.options)
+		must(w, err)
+		k := &timekeeper{store: w.store, after: time.Now().Add(2 * time.Second)}
+		ctx, cancel := context.WithTimeout(w.Context(), 4*time.Second)
+		defer cancel()
+		go func() { _ = r.Read(ctx, k) }()
+		w.blocked <- struct{}{} // a.json has had its turn
+		w.play("wait; write a.json 3; wait")
+		close(w.blocked)
+		if w.pass(2 * time.Second); k.records != 3 {
+			w.Errorf("the time of the third record was reached with %d", k.records)
 		}
 	})
 }
