@@ -249,9 +249,16 @@ func apiRules() map[string]requestRules {
 				"spec_version": {{"none", uint64(0), fine}, {"without a specification", uint64(2), invalid}},
 				"occurrences":  {{"none", uint32(0), fine}, {"without a specification", uint32(2), invalid}},
 				"order":        {{"by count", spexv1.DeviationOrder(0), fine}, {"newest", spexv1.DeviationOrder(1), fine}, {"worst", spexv1.DeviationOrder(2), fine}, {"unknown", spexv1.DeviationOrder(3), invalid}},
-				"only_list":    nil, "periods": nil, "ids": deviationIDs, "since": moments, "until": moments,
+				"only_list":    nil, "with_due": nil, "periods": nil, "ids": deviationIDs, "since": moments, "until": moments,
 				"states": {{"known", []string{"back", "open"}, fine}, {"unknown", []string{"open", "closed"}, invalid}},
 				"kinds":  {{"known", []string{"timeout"}, fine}, {"unknown", []string{"rule"}, invalid}}},
+		},
+		"SetWatermark": {
+			&spexv1.SetWatermarkRequest{Source: "s"},
+			func(m proto.Message) error { return CheckWatermark(m.(*spexv1.SetWatermarkRequest)) },
+			map[string][]fieldValue{"namespace": namespaces, "read_until": moments,
+				"source": {{"empty", "", invalid}, {"long", text(spec.MaxSourceBytes + 1), limit}},
+				"specs":  {{"two", []string{"a", "b"}, fine}, {"empty", []string{""}, invalid}, {"many", slices.Repeat([]string{"a"}, maxSourceSpecs+1), limit}}},
 		},
 		"MarkDeviations": {
 			&spexv1.MarkDeviationsRequest{Ids: []string{"0123456789"}, State: "known", Owner: "o", Note: "n"},

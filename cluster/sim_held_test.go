@@ -32,10 +32,11 @@ func (c *clients) follow(wr *write, req *spexv1.TransitionRequest) {
 	if req.ExpectedSeq != 0 || c.w.rng.IntN(6) > 0 {
 		return
 	}
-	// The event time identifies the request of a step.
+	// The event time identifies the request of a step. It is far ahead, so the timeout still counts from the arrival.
 	c.number++
-	req.EventTime = timestamppb.New(time.Unix(0, int64(c.number)))
-	c.w.check.byEvent[int64(c.number)] = wr.request
+	at := 1<<62 + int64(c.number)
+	req.EventTime = timestamppb.New(time.Unix(0, at))
+	c.w.check.byEvent[at] = wr.request
 	if wr.cause = c.promised[wr.key]; wr.cause == "" {
 		wr.cause = c.requestID()
 		c.promised[wr.key] = wr.cause

@@ -36,6 +36,7 @@ var steering = []protoreflect.Name{"namespace", "id", "request_id", "incarnation
 // observing has the fields that observeAlong tests. Some of them exclude each other.
 var observing = []protoreflect.Name{
 	"from_state", "position", "spec", "adopt", "skip_unknown", "begins", "snapshot", "resync", "forget", "spec_version", "meta", "event_clock", "min_catalog_index",
+	"reading",
 }
 
 // renamed has the fields that a history calls otherwise.
@@ -152,6 +153,16 @@ func observeAlong(ctx context.Context, t *testing.T, c *client.Client, id string
 	}
 	if got, err := c.Get(ctx, late.Id); err != nil || !got.Instance.TimedOut {
 		t.Errorf("%s lost event_clock or quiet_until: %v, %v", id, got, err)
+	}
+	// The last step of a record stands for all entries of its mapping.
+	read := &spexv1.TransitionRequest{
+		Namespace: "namespace", Id: id + "-read", ToState: "on", Spec: "bell", Adopt: true, Position: at(1), Reading: &typesv1.Reading{Mapping: 1, First: true, Last: true},
+	}
+	if d := send(read); d != nil {
+		t.Fatalf("%s: %v", read.Id, d)
+	}
+	if got, err := c.Get(ctx, read.Id); err != nil || got.Instance.Positions[0].Minor != 255 {
+		t.Errorf("%s lost reading: %v, %v", id, got, err)
 	}
 	h, err := c.HistoryPage(ctx, id, "")
 	noError(t, err)

@@ -190,6 +190,7 @@ var hostileCommands = map[string][]string{
 	"spex check":                {"MODEL", "--specs", "FILE"},
 	"spex changes":              {},
 	"spex ingest drop-slot":     {"MAPPING"},
+	"spex ingest release":       {"jobs"},
 	"spex ingest":               {"MAPPING", "--dry-run"},
 	"spex cluster activate":     {"n1"},
 	"spex cluster decommission": {"n1"},

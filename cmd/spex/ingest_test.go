@@ -54,7 +54,7 @@ func linesSession(s session) {
 	s.sh.stdin = jobLines
 	s.says("ingest m.yaml --dry-run", 0, "stdin:2: job 9007199254740993: begins -> created", `-> completed data.cost="9.50"`, "9 records (1 without a step, 2 bad), 6 steps; nothing was sent")
 	s.says("ingest m.yaml --dry-run -o json", 0, `{"place":"stdin:3","spec":"job","id":"9007199254740992","kind":"step"`)
-	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 6 (3 taken, 1 began, 1 adopted, 1 unchanged)", "4 ok, 1 forbidden", "place=stdin:6", "e.status is missing")
+	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 6 (3 taken, 2 began, 1 unchanged)", "4 ok, 1 forbidden", "place=stdin:6", "e.status is missing")
 	s.says("instance get 9007199254740993", 0, "completed", "cost=9.50", "!forbidden")
 	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 6 (6 already read)", "1 deviation open or back")
 	s.sh.stdin += `{"job":4,"old":"active","status":"completed","cost":11}` + "\n" + `{"job":9007199254740993,"old":"created","status":"active"}`

@@ -30,6 +30,8 @@ type Discovery struct {
 	counts map[spec.Transition]int64
 	// found counts the states in which instances were first seen, without beginning there.
 	found map[string]int64
+	// first has the actions and states of the records that adopt instances. Spex judges these too.
+	first map[spec.Transition]bool
 	// Steps counts all steps. Untracked ones were past MaxDiscovered. Missed ones named another state to come
 	// from than their instance was in, which no specification allows.
 	Steps, Untracked, Missed int64
@@ -45,7 +47,7 @@ type tracked struct {
 func NewDiscovery(name string) *Discovery {
 	return &Discovery{
 		name: name, seed: maphash.MakeSeed(), instances: map[uint64]tracked{}, events: map[uint64]struct{}{},
-		counts: map[spec.Transition]int64{}, found: map[string]int64{},
+		counts: map[spec.Transition]int64{}, found: map[string]int64{}, first: map[spec.Transition]bool{},
 	}
 }
 
@@ -80,7 +82,7 @@ func (d *Discovery) Look(at source.Place, step *spexv1.TransitionRequest) error 
 	} else {
 		d.Untracked++
 	}
-	if len(d.counts)+len(d.found) > spec.MaxTransitions {
+	if len(d.counts)+len(d.found)+len(d.first) > spec.MaxTransitions {
 		return fmt.Errorf("%s: there are more than %d different transitions, the most that a specification can have: does state or action name a field with an id or a time?", at, spec.MaxTransitions)
 	}
 	return nil
@@ -110,7 +112,9 @@ func (d *Discovery) note(step *spexv1.TransitionRequest, t spec.Transition) {
 	switch {
 	case t.From == "" && (step.Begins || step.SkipUnknown):
 	case t.From == "" || step.Resync:
-		d.found[t.To]++
+		if d.found[t.To]++; t.Action != "" {
+			d.first[spec.Transition{Action: t.Action, To: t.To}] = true
+		}
 	case t.From == t.To && t.Action == "":
 		d.found[t.To] += 0 // no step, but the state must exist
 	default:
@@ -191,6 +195,14 @@ func (d *Discovery) transitions(s *spec.Specification) map[spec.Transition]strin
 			comments[t] = "seen once"
 		}
 		named[t.From], named[t.To] = true, true
+	}
+	unexplained := maps.Clone(d.first)
+	for t := range comments {
+		delete(unexplained, spec.Transition{Action: t.Action, To: t.To})
+	}
+	for t := range unexplained {
+		t.From, named[t.To] = t.To, true
+		comments[t] = "seen only as the first record of an instance: correct the state that it comes from"
 	}
 	for _, state := range states {
 		if !named[state] { // a specification knows a state only by its transitions

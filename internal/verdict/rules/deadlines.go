@@ -73,14 +73,22 @@ func (c *check) inTime(d *statev1.RuleDeadline) bool {
 	return met
 }
 
-// withdraw takes back the findings about a deadline that is over, and about the one that it has replaced, if excused accepts them.
+
+// withdraw takes back the findings about a deadline that is over, and about those that it has replaced, if excused accepts them.
 func (c *check) withdraw(d *statev1.RuleDeadline, reason typesv1.UncheckedReason, excused func(*statev1.RuleDeadline) bool) {
-	for one := d; one != nil; one = one.Earlier {
-		if one.Rule = d.Rule; one.Overdue && !one.Unreported && excused(one) {
-			f := c.findLate(one)
+	one := func(d *statev1.RuleDeadline) {
+		if d.Overdue && !d.Unreported && excused(d) {
+			f := c.findLate(d)
 			f.Withdrawn, f.Reason = true, reason
 		}
 	}
+	for _, e := range d.Earlier {
+		one(&statev1.RuleDeadline{
+			Rule: d.Rule, Key: d.Key, Seq: d.Seq, Action: d.Action, Happened: d.Happened, Overdue: true,
+			ReportedBy: e.ReportedBy, Within: e.Within, Due: e.Due, EventDue: e.EventDue,
+		})
+	}
+	one(d)
 }
 
 func (c *check) deadline(rule int, key string) int {

@@ -98,7 +98,7 @@ func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	case noStep:
 		return fmt.Sprintf("no %q came before step %d. If that is allowed, let the rule test for it with count.", f.Field, f.Seq)
 	case noTotals:
-		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history or from a version that lacked the action."
+		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history."
 	case ambiguous:
 		return fmt.Sprintf("step %d may have had one of these actions: %s. Send its action and its old state.", f.Seq, f.Text)
 	case unseen:

@@ -161,16 +161,17 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	return m
 }
 
-// replaced returns the newest old deadline with a finding that a rebuilt one stands for, or nil.
-func (c *Change) replaced(p Past, d *statev1.RuleDeadline) *statev1.RuleDeadline {
+
+// replaced returns the old deadlines with findings that a rebuilt one stands for.
+func (c *Change) replaced(p Past, d *statev1.RuleDeadline) []*statev1.ReplacedDeadline {
 	for _, old := range p.State.GetDeadlines() {
-		if old.Key != d.Key || old.Rule == StateTimeout != (d.Rule == StateTimeout) || old.Rule != StateTimeout && c.place[old.Rule] != int(d.Rule) {
+		if old.Seq != d.Seq || old.Key != d.Key || old.Rule == StateTimeout != (d.Rule == StateTimeout) || old.Rule != StateTimeout && c.place[old.Rule] != int(d.Rule) {
 			continue
 		}
-		if old = p.deadline(old, int(d.Rule)); old.Overdue && !old.Unreported {
-			return old
+		if old = p.deadline(old, int(d.Rule)); !old.Overdue || old.Unreported {
+			return old.Earlier
 		}
-		return old.Earlier
+		return append(old.Earlier, &statev1.ReplacedDeadline{ReportedBy: old.ReportedBy, Within: old.Within, Due: old.Due, EventDue: old.EventDue})
 	}
 	return nil
 }

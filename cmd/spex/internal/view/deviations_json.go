@@ -28,13 +28,14 @@ type checkedJSON struct {
 
 // blindSpotJSON is something that was not checked.
 type blindSpotJSON struct {
-	Kind  string `json:"kind"`  // see the page on deviations
-	Spec  string `json:"spec"`  // empty if it is about the namespace
-	Rule  string `json:"rule"`  // empty unless it is about a rule
-	Text  string `json:"text"`  // what was not checked, in a sentence
-	Why   string `json:"why"`   // for an unchecked rule: the newest case of the most frequent reason
-	Count uint64 `json:"count"` // how many were not checked; 0 if that does not apply
-	Total uint64 `json:"total"` // of how many
+	Kind   string `json:"kind"`             // see the page on deviations
+	Spec   string `json:"spec"`             // empty if it is about the namespace
+	Rule   string `json:"rule"`             // empty unless it is about a rule
+	Text   string `json:"text"`             // what was not checked, in a sentence
+	Why    string `json:"why"`              // for an unchecked rule: the newest case of the most frequent reason
+	Count  uint64 `json:"count"`            // how many were not checked; 0 if that does not apply
+	Total  uint64 `json:"total"`            // of how many
+	Source string `json:"source,omitempty"` // the source that is behind
 }
 
 // VerdictToJSON converts what stands beside the list of a response.
@@ -47,7 +48,7 @@ func VerdictToJSON(resp *spexv1.ListDeviationsResponse) VerdictJSON {
 			return checkedJSON{c.GetSpec(), c.GetSteps(), c.GetInstances(), TimeJSON(c.GetLastStepTime())}
 		}),
 		BlindSpots: cli.MapSlice(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) blindSpotJSON {
-			return blindSpotJSON{b.GetKind(), b.GetSpec(), b.GetRule(), b.GetText(), b.GetExample().GetExplanation(), b.GetCount(), b.GetTotal()}
+			return blindSpotJSON{b.GetKind(), b.GetSpec(), b.GetRule(), b.GetText(), b.GetExample().GetExplanation(), b.GetCount(), b.GetTotal(), b.GetSource()}
 		}),
 	}
 }

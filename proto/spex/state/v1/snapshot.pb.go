@@ -2649,8 +2649,8 @@ type RuleDeadline struct {
 	Unreported bool   `protobuf:"varint,521,opt,name=unreported,proto3" json:"unreported,omitempty"`
 	// The event time of the step that opened it; 0 if it had none, or before feature level 9.
 	Happened int64 `protobuf:"varint,40,opt,name=happened,proto3" json:"happened,omitempty"`
-	// The overdue deadline that a migration has replaced by this one. A late step can still withdraw its finding.
-	Earlier       *RuleDeadline `protobuf:"bytes,41,opt,name=earlier,proto3" json:"earlier,omitempty"`
+	// The overdue deadlines that migrations have replaced by this one. A late step can still withdraw their findings.
+	Earlier       []*ReplacedDeadline `protobuf:"bytes,41,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2762,11 +2762,80 @@ func (x *RuleDeadline) GetHappened() int64 {
 	return 0
 }
 
-func (x *RuleDeadline) GetEarlier() *RuleDeadline {
+func (x *RuleDeadline) GetEarlier() []*ReplacedDeadline {
 	if x != nil {
 		return x.Earlier
 	}
 	return nil
+}
+
+// ReplacedDeadline has the fields of a RuleDeadline that depend on its version.
+type ReplacedDeadline struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ReportedBy    uint64                 `protobuf:"varint,1,opt,name=reported_by,json=reportedBy,proto3" json:"reported_by,omitempty"`
+	Within        int64                  `protobuf:"varint,2,opt,name=within,proto3" json:"within,omitempty"`
+	Due           int64                  `protobuf:"varint,3,opt,name=due,proto3" json:"due,omitempty"`
+	EventDue      int64                  `protobuf:"varint,4,opt,name=event_due,json=eventDue,proto3" json:"event_due,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplacedDeadline) Reset() {
+	*x = ReplacedDeadline{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplacedDeadline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplacedDeadline) ProtoMessage() {}
+
+func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplacedDeadline.ProtoReflect.Descriptor instead.
+func (*ReplacedDeadline) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ReplacedDeadline) GetReportedBy() uint64 {
+	if x != nil {
+		return x.ReportedBy
+	}
+	return 0
+}
+
+func (x *ReplacedDeadline) GetWithin() int64 {
+	if x != nil {
+		return x.Within
+	}
+	return 0
+}
+
+func (x *ReplacedDeadline) GetDue() int64 {
+	if x != nil {
+		return x.Due
+	}
+	return 0
+}
+
+func (x *ReplacedDeadline) GetEventDue() int64 {
+	if x != nil {
+		return x.EventDue
+	}
+	return 0
 }
 
 // LostStepRecord is a held step that could not be applied.
@@ -2786,7 +2855,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2798,7 +2867,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2811,7 +2880,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -2877,7 +2946,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2889,7 +2958,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2902,7 +2971,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -2988,7 +3057,7 @@ type StepRecord struct {
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3069,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3082,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -3095,7 +3164,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3107,7 +3176,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3120,7 +3189,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -3152,7 +3221,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3164,7 +3233,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3177,7 +3246,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -3273,7 +3342,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3285,7 +3354,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3298,7 +3367,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -3329,7 +3398,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3341,7 +3410,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3354,7 +3423,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -3431,7 +3500,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3512,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3525,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -3485,7 +3554,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3497,7 +3566,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3510,7 +3579,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -3573,7 +3642,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +3654,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +3667,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -3758,7 +3827,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3770,7 +3839,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3783,7 +3852,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -3852,7 +3921,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3864,7 +3933,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3877,7 +3946,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -3995,7 +4064,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4007,7 +4076,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4020,7 +4089,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -4098,7 +4167,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4110,7 +4179,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4123,7 +4192,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -4221,7 +4290,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4233,7 +4302,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4246,7 +4315,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -4275,7 +4344,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4287,7 +4356,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4300,7 +4369,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -4329,7 +4398,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4341,7 +4410,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4354,7 +4423,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -4383,7 +4452,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4395,7 +4464,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4408,7 +4477,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -4688,7 +4757,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vevent_clock\x18\b \x01(\bR\n" +
 	"eventClock\x12\x1b\n" +
 	"\tlog_ended\x18( \x01(\bR\blogEnded\x12\x19\n" +
-	"\bidle_due\x18) \x01(\x03R\aidleDue\"\xd5\x02\n" +
+	"\bidle_due\x18) \x01(\x03R\aidleDue\"\xd9\x02\n" +
 	"\fRuleDeadline\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\x11R\x04rule\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -4703,8 +4772,14 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"unreported\x18\x89\x04 \x01(\bR\n" +
 	"unreported\x12\x1a\n" +
-	"\bhappened\x18( \x01(\x03R\bhappened\x125\n" +
-	"\aearlier\x18) \x01(\v2\x1b.spex.state.v1.RuleDeadlineR\aearlier\"\xed\x01\n" +
+	"\bhappened\x18( \x01(\x03R\bhappened\x129\n" +
+	"\aearlier\x18) \x03(\v2\x1f.spex.state.v1.ReplacedDeadlineR\aearlier\"z\n" +
+	"\x10ReplacedDeadline\x12\x1f\n" +
+	"\vreported_by\x18\x01 \x01(\x04R\n" +
+	"reportedBy\x12\x16\n" +
+	"\x06within\x18\x02 \x01(\x03R\x06within\x12\x10\n" +
+	"\x03due\x18\x03 \x01(\x03R\x03due\x12\x1b\n" +
+	"\tevent_due\x18\x04 \x01(\x03R\beventDue\"\xed\x01\n" +
 	"\x0eLostStepRecord\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x129\n" +
@@ -4885,7 +4960,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -4907,63 +4982,64 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*EarlierVersion)(nil),      // 17: spex.state.v1.EarlierVersion
 	(*RuleState)(nil),           // 18: spex.state.v1.RuleState
 	(*RuleDeadline)(nil),        // 19: spex.state.v1.RuleDeadline
-	(*LostStepRecord)(nil),      // 20: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 21: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 22: spex.state.v1.StepRecord
-	(*HistoryRecord)(nil),       // 23: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 24: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 25: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 26: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 27: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 28: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 29: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 30: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 31: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 32: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 33: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 34: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 35: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 36: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 37: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 38: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 39: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 40: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 41: spex.state.v1.Token
-	(*Change)(nil),              // 42: spex.state.v1.Change
-	(*Note)(nil),                // 43: spex.state.v1.Note
-	(*Decision)(nil),            // 44: spex.state.v1.Decision
-	(*Watermark)(nil),           // 45: spex.state.v1.Watermark
-	(*SpecKey)(nil),             // 46: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 47: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 48: spex.types.v1.Transition
-	(*Restore)(nil),             // 49: spex.state.v1.Restore
-	(*Split)(nil),               // 50: spex.state.v1.Split
-	(*SlotRange)(nil),           // 51: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 52: spex.state.v1.Settings
-	(*Backup)(nil),              // 53: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 54: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 55: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 56: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 57: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 58: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 59: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 60: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 61: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 62: spex.types.v1.Consequences
-	(*Key)(nil),                 // 63: spex.state.v1.Key
-	(*v1.Position)(nil),         // 64: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 65: spex.types.v1.ErrorPolicy
-	(v1.LossReason)(0),          // 66: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 67: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 68: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 69: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 70: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 71: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 72: spex.types.v1.Effect
-	(*Step)(nil),                // 73: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 74: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 75: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 76: spex.state.v1.Erasure
+	(*ReplacedDeadline)(nil),    // 20: spex.state.v1.ReplacedDeadline
+	(*LostStepRecord)(nil),      // 21: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 22: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 23: spex.state.v1.StepRecord
+	(*HistoryRecord)(nil),       // 24: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 25: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 26: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 27: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 28: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 29: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 30: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 31: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 32: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 33: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 34: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 35: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 36: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 37: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 38: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 39: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 40: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 41: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 42: spex.state.v1.Token
+	(*Change)(nil),              // 43: spex.state.v1.Change
+	(*Note)(nil),                // 44: spex.state.v1.Note
+	(*Decision)(nil),            // 45: spex.state.v1.Decision
+	(*Watermark)(nil),           // 46: spex.state.v1.Watermark
+	(*SpecKey)(nil),             // 47: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 48: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 49: spex.types.v1.Transition
+	(*Restore)(nil),             // 50: spex.state.v1.Restore
+	(*Split)(nil),               // 51: spex.state.v1.Split
+	(*SlotRange)(nil),           // 52: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 53: spex.state.v1.Settings
+	(*Backup)(nil),              // 54: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 55: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 56: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 57: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 58: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 59: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 60: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 61: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 62: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 63: spex.types.v1.Consequences
+	(*Key)(nil),                 // 64: spex.state.v1.Key
+	(*v1.Position)(nil),         // 65: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 66: spex.types.v1.ErrorPolicy
+	(v1.LossReason)(0),          // 67: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 68: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 69: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 70: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 71: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 72: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 73: spex.types.v1.Effect
+	(*Step)(nil),                // 74: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 75: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 76: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 77: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -4973,119 +5049,119 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	13,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	23,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	25,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	26,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	38,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	29,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	39,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	40,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	30,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	31,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	32,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	33,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	34,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	24,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	26,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	27,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	39,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	30,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	40,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	41,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	31,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	32,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	33,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	34,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	35,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	10,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	27,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	41,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	42,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	43,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	36,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	37,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	28,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	42,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	43,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	44,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	37,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	38,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
 	16,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	44,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	45,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	46,  // 30: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	47,  // 31: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	48,  // 32: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	29,  // 33: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	29,  // 34: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	49,  // 35: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	50,  // 36: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	50,  // 37: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	50,  // 38: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	51,  // 39: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	52,  // 40: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	49,  // 41: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	53,  // 42: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	50,  // 43: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	50,  // 44: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	46,  // 45: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	54,  // 46: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	55,  // 47: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	56,  // 48: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	45,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	46,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	47,  // 30: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	48,  // 31: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	49,  // 32: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	30,  // 33: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	30,  // 34: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	50,  // 35: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	51,  // 36: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	51,  // 37: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	51,  // 38: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	52,  // 39: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	53,  // 40: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	50,  // 41: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	54,  // 42: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	51,  // 43: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	51,  // 44: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	47,  // 45: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	55,  // 46: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	56,  // 47: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	57,  // 48: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 49: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	57,  // 50: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	58,  // 50: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
 	0,   // 51: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	58,  // 52: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	48,  // 53: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	59,  // 54: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	60,  // 55: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	60,  // 56: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	61,  // 57: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	21,  // 58: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	62,  // 59: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	59,  // 52: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	49,  // 53: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	60,  // 54: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	61,  // 55: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	61,  // 56: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	62,  // 57: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	22,  // 58: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	63,  // 59: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
 	11,  // 60: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	48,  // 61: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	63,  // 62: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	46,  // 63: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	49,  // 61: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	64,  // 62: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	47,  // 63: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
 	12,  // 64: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	21,  // 65: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	20,  // 66: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	22,  // 65: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	21,  // 66: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
 	18,  // 67: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
 	17,  // 68: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
 	14,  // 69: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	64,  // 70: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	65,  // 70: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
 	15,  // 71: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
 	14,  // 72: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	21,  // 73: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	48,  // 74: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	65,  // 75: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	22,  // 73: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	49,  // 74: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	66,  // 75: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	19,  // 76: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	19,  // 77: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.RuleDeadline
-	48,  // 78: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	66,  // 79: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	67,  // 80: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	48,  // 81: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	59,  // 82: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	68,  // 83: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	69,  // 84: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	70,  // 85: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	71,  // 86: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	22,  // 87: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	59,  // 88: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	72,  // 89: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	24,  // 90: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	60,  // 91: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	46,  // 92: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	48,  // 93: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	21,  // 94: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	63,  // 95: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	28,  // 96: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	73,  // 97: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	46,  // 98: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	60,  // 99: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	48,  // 100: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	68,  // 101: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	47,  // 102: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	55,  // 103: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	21,  // 104: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	61,  // 105: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	69,  // 106: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	20,  // 107: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	70,  // 108: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	46,  // 109: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	54,  // 110: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	46,  // 111: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	55,  // 112: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	48,  // 113: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	74,  // 114: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	48,  // 115: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	75,  // 116: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	20,  // 77: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	49,  // 78: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	67,  // 79: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	68,  // 80: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	49,  // 81: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	60,  // 82: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	69,  // 83: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	70,  // 84: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	71,  // 85: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	72,  // 86: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	23,  // 87: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	60,  // 88: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	73,  // 89: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	25,  // 90: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	61,  // 91: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	47,  // 92: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	49,  // 93: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	22,  // 94: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	64,  // 95: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	29,  // 96: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	74,  // 97: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	47,  // 98: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	61,  // 99: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	49,  // 100: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	69,  // 101: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	48,  // 102: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	56,  // 103: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	22,  // 104: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	62,  // 105: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	70,  // 106: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	21,  // 107: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	71,  // 108: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	47,  // 109: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	55,  // 110: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	47,  // 111: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	56,  // 112: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	49,  // 113: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	75,  // 114: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	49,  // 115: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	76,  // 116: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
 	1,   // 117: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	46,  // 118: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 119: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	47,  // 118: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	77,  // 119: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
 	120, // [120:120] is the sub-list for method output_type
 	120, // [120:120] is the sub-list for method input_type
 	120, // [120:120] is the sub-list for extension type_name
@@ -5137,7 +5213,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
