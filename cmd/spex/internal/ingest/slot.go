@@ -26,7 +26,8 @@ func newDropSlotCommand(a *cli.App) *cobra.Command {
 PostgreSQL keeps all WAL that has not been read, which can fill its disk.
 
 The changes that have not been read stay unchecked: a later 'spex ingest' reports a gap,
-and reads all rows again. The command needs no Spex, and fails while the mapping runs.`,
+and reads all rows again. The command needs no Spex, and fails while the mapping runs.
+If the mapping is not to run again, also run 'spex ingest release'.`,
 		Example: "  spex ingest drop-slot jobs.yaml",
 		Args:    cli.ExactArgs("MAPPING"),
 		RunE: func(c *cobra.Command, args []string) error {
