@@ -54,7 +54,7 @@ func (p *specState) firstJudged(c *statev1.Step, ended string) (first planned, c
 	default:
 		ways, judges := p.waysOf(action, to), lookup.Judges(p.definition)
 		switch {
-		case to == initial && len(ways) == 0 && !p.beginsBy(action): // the record of its creation
+		case to == initial && len(ways) == 0 && !p.beginsBy(action) && !p.wrongFirst(action, to): // the record of its creation
 			return planned{t: model.Init(initial)}, false
 		case len(ways) == 0 && action != "" && judges: // the step is forbidden, wherever it began
 			if ways = p.waysOf(action, ""); len(ways) == 0 {
@@ -85,9 +85,12 @@ func (p *specState) beginsBy(action string) bool {
 }
 
 // wrongFirst reports whether a record that begins an instance has an action of the specification that cannot be the first. Any other
-// such action is the program's word for the creation.
+// such action is the program's word for the creation, and so is one that leads back to the initial state if the record is there.
 func (p *specState) wrongFirst(action, to string) bool {
-	return action != "" && !p.beginsBy(action) && to != p.definition.GetInitialState() && (to == "" || lookup.Judges(p.definition)) && len(p.waysOf(action, "")) > 0
+	if action == "" || p.beginsBy(action) || to == p.definition.GetInitialState() && len(p.waysOf(action, to)) > 0 {
+		return false
+	}
+	return (to == "" || lookup.Judges(p.definition)) && len(p.waysOf(action, "")) > 0
 }
 
 func (p *specState) waysOf(action, to string) []model.Transition {

@@ -81,6 +81,7 @@ var exports = []struct{ name, spec, log, flags, want string }{
 	{name: "not checked on request", log: "loan_id,event,from_status,to_status,at|1,submit,draft,review,@1|1,approve,declined,approved,@2", flags: "--from-state none", want: ""},
 	{name: "adopted with an action", log: "loan_id,event,old_status,new_status,at|1,fund,approved,funded,@1|2,fund,review,funded,@2", want: "2:3"},
 	{name: "row of the creation", log: "loan_id,event,old_status,new_status,at|1,created,,draft,@1|1,submit,draft,review,@2|2,created,,draft,@3", want: ""},
+	{name: "an action in its place", log: "loan_id,event,old_status,new_status,at|1,fund,,draft,@1|1,submit,draft,review,@2", flags: "--state new_status", want: "1:2"},
 	{name: "two writers from one status", log: "loan_id,event,old_status,new_status,at|1,approve,review,approved,@1|1,decline,review,declined,@2", want: "1:3"},
 
 	// Cases that began before a log without old states.

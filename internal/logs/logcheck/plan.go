@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // Plan is a case as an instance: its beginning, and requests that each store one step.
@@ -102,9 +103,14 @@ func (r *Reading) start(c eventlog.Case) Start {
 	return s
 }
 
-// creates reports whether an event only says that its case is in the initial state from now on.
+// creates reports whether an event only says that its case is in the initial state from now on. An action of the specification that
+// never leads there says more.
 func (r *Reading) creates(e *eventlog.Event) bool {
-	return r.old && e.From == "" && e.State == r.initial && !r.table.Enables(r.initial, e.Activity)
+	if !r.old || e.From != "" || e.State != r.initial || r.table.Enables(r.initial, e.Activity) {
+		return false
+	}
+	ways := r.byAction[e.Activity]
+	return r.mode == StatesAlone || r.learned || len(ways) == 0 || slices.ContainsFunc(ways, func(t *typesv1.Transition) bool { return t.GetTo() == r.initial })
 }
 
 // steps returns the steps of events, for an instance in a state.
