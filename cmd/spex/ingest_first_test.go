@@ -14,3 +14,17 @@ func TestAFirstActionThatStaysInTheInitialStateIsJudged(t *testing.T) {
 		s.says("ingest m.yaml --fail-on-deviation", 1, "--[complete]-> created", "!--[create]")
 	}
 }
+
+// The record of a final state may have opened a deadline, which no step can meet any more.
+func TestADeadlineThatAnAdoptingStateMayHaveOpenedIsUnchecked(t *testing.T) {
+	s := presentSession(t)
+	s.write("job.yaml", `name: job
+model: specification
+transitions: [[created, fetch, active], [active, fail, ended], [active, complete, ended], [active, warn, active]]
+rules: [{name: warned, action: fail, expect: warn, within: 1h}]
+`)
+	s.says("spec apply job.yaml", 0)
+	s.writeMapping("state: e.status")
+	s.sh.stdin = `{"job":1,"status":"ended"}`
+	s.says("ingest m.yaml --fail-on-unchecked", 1, "1 rule unchecked")
+}

@@ -42,7 +42,7 @@ func (c *check) doubt() (certain []use) {
 		} else if some.closes {
 			dropped = c.abandon(r, func(k string) bool { return why != nil || k == key })
 		}
-		if dropped || some.triggers && (c.Gap == nil || len(r.Expect) == 0) { // bridge has seen to deadlines
+		if dropped || some.triggers && (c.Gap == nil || c.state.Unchecked&r.bit() == 0) { // bridge may have said so
 			c.uncheck(r, &cause{reason: ambiguous, text: shortened(strings.Join(c.Maybe, ", "))})
 		}
 	}
