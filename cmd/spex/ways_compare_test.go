@@ -1,0 +1,199 @@
+package main
+
+// How TestEveryWayInFindsTheSame reads verdicts, and compares them with those of its oracle.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/client"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// outcome is what one way in has found.
+type outcome struct {
+	cases map[string]verdict
+	// withdrawn has the cases with a finding that was taken back.
+	withdrawn []string
+	// counts has the findings of each rule, and the timeouts of each specification.
+	counts map[string]uint64
+}
+
+// readOutcome reads the histories of all instances.
+func readOutcome(t *testing.T, c *client.Client) outcome {
+	o := outcome{cases: map[string]verdict{}, counts: map[string]uint64{}}
+	for in, err := range c.List(t.Context(), client.ListFilter{}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		v := verdict{unchecked: in.GetUncheckedRules(), adopted: in.GetAdopted()}
+		for step, err := range c.History(t.Context(), in.GetId()) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			hour := hourOfTime(step.GetEventTime().AsTime())
+			switch {
+			case step.GetKind() == typesv1.StepKind_STEP_KIND_MISSED:
+				v.findings = append(v.findings, finding{"missed", "", hour})
+			case step.GetVerdict() != typesv1.Verdict_VERDICT_OK:
+				v.findings = append(v.findings, finding{"forbidden", "", hour})
+			}
+			if step.GetTimedOut() {
+				v.findings = append(v.findings, finding{"timeout", "", hour})
+				o.counts[in.GetSpec()+" timeout "]++
+			}
+			for _, f := range step.GetFindings() {
+				kind := strings.ToLower(strings.TrimPrefix(f.GetKind().String(), "REPORT_KIND_"))
+				if f.GetWithdrawn() {
+					o.withdrawn = append(o.withdrawn, in.GetId())
+				} else if kind == "rule_broken" || kind == "rule_overdue" {
+					v.findings = append(v.findings, finding{kind, f.GetRule(), hour})
+					o.counts[in.GetSpec()+" "+kind+" "+f.GetRule()]++
+				}
+			}
+		}
+		o.cases[in.GetId()] = v
+	}
+	return o
+}
+
+// readCounts returns the counts of an outcome as the list of deviations has them.
+func readCounts(t *testing.T, c *client.Client) map[string]uint64 {
+	listed := map[string]uint64{}
+	resp, err := c.FindDeviations(t.Context(), &spexv1.ListDeviationsRequest{OnlyList: true, Kinds: []string{"rule_broken", "rule_overdue", "timeout"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range resp.GetList() {
+		if row.GetCount() > 0 {
+			listed[row.GetSpec()+" "+row.GetKind()+" "+row.GetRule()] += row.GetCount()
+		}
+	}
+	return listed
+}
+
+// without returns the findings of a that b lacks, as often as it lacks them.
+func without(a, b []finding) []finding {
+	a = slices.Clone(a)
+	for _, f := range b {
+		if i := slices.Index(a, f); i >= 0 {
+			a = slices.Delete(a, i, i+1)
+		}
+	}
+	return a
+}
+
+// disagreements compares the verdict on a case with the possible ones.
+func disagreements(got verdict, possible []verdict, first record, mayAdopt bool) (faults []string) {
+	// Such a case was taken as it was, although the oracle knows its beginning.
+	taken := got.adopted && !possible[0].adopted
+	if taken && !mayAdopt {
+		faults = append(faults, "it is adopted")
+	}
+	var missing []finding
+	var unknowable, doubtful []string
+	unfounded := got.findings
+	for _, want := range possible {
+		missing = append(missing, without(without(want.findings, got.findings), missing)...)
+		unfounded = without(unfounded, without(want.findings, without(got.findings, unfounded)))
+		unknowable, doubtful = append(unknowable, want.unchecked...), append(doubtful, want.doubtful...)
+		for _, f := range got.findings {
+			if f.rule != "" && !slices.ContainsFunc(want.findings, func(w finding) bool { return w.kind == f.kind && w.rule == f.rule && w.hour <= f.hour }) {
+				faults = append(faults, fmt.Sprint("an alarm that may be false: ", f))
+			}
+		}
+	}
+	excused := func(rule string) bool {
+		return slices.Contains(got.unchecked, rule) && (taken || slices.Contains(doubtful, rule))
+	}
+	for _, f := range unfounded {
+		// If the step that opened a deadline was not seen, its retry stands for it. The rule is overdue in every past; see above.
+		if f.kind != "rule_overdue" || !excused(f.rule) {
+			faults = append(faults, fmt.Sprint("a false alarm: ", f))
+		}
+	}
+	if taken { // nobody knows the state before its first record
+		missing = without(missing, []finding{{"forbidden", "", first.hour}})
+	}
+	for _, f := range missing {
+		if !excused(f.rule) {
+			faults = append(faults, fmt.Sprint("missed: ", f))
+		}
+	}
+	for _, rule := range unknowable {
+		if !slices.Contains(got.unchecked, rule) {
+			faults = append(faults, "nothing says that it could not check "+rule)
+		}
+	}
+	for _, rule := range got.unchecked {
+		if !slices.Contains(unknowable, rule) && !excused(rule) {
+			faults = append(faults, "it had all that it needed to check "+rule)
+		}
+	}
+	slices.Sort(faults)
+	return slices.Compact(faults)
+}
+
+// leeway is what a way in may do.
+type leeway struct {
+	// untold reports whether it is not told that a case begins with its first record. nil means that it always is.
+	untold func(w workflow, first record) bool
+	// withdraw: it was told that a source had sent everything, and more came.
+	withdraw bool
+}
+
+// compare fails unless the outcome is that of the oracle, for a log that is complete until the hour end. It returns the number of records
+// that were rightly skipped, since they do not show where to adopt their case.
+func (o outcome) compare(t *testing.T, workflows []workflow, end int, may leeway) (skipped int) {
+	t.Helper()
+	if len(o.withdrawn) > 0 && !may.withdraw {
+		t.Errorf("hour %d: alarms were withdrawn for %v", end, o.withdrawn)
+	}
+	kinds, found, expected, rules, unchecked := map[string]bool{}, 0, 0, 0, 0
+	for _, w := range workflows {
+		wrong := 0
+		for _, records := range w.cases {
+			records = slices.DeleteFunc(slices.Clone(records), func(r record) bool { return r.hour > end })
+			if len(records) == 0 {
+				continue
+			}
+			expected += len(w.judge(records, end)[0].findings)
+			untold := may.untold != nil && may.untold(w, records[0])
+			for untold && len(records) > 0 && !w.adoptable(records[0]) {
+				records, skipped = records[1:], skipped+1
+			}
+			if len(records) == 0 {
+				continue
+			}
+			got, possible := o.cases[records[0].id], w.judge(records, end)
+			found, rules = found+len(got.findings), rules+len(w.conditions)+len(w.deadlines)
+			for _, rule := range slices.Compact(slices.Sorted(slices.Values(got.unchecked))) {
+				if !slices.Contains(possible[0].unchecked, rule) {
+					unchecked++
+				}
+			}
+			for _, f := range got.findings {
+				kinds[f.kind] = true
+			}
+			faults := disagreements(got, possible, records[0], untold && !w.mustBeNew(records[0]))
+			if len(faults) == 0 {
+				continue
+			}
+			if wrong++; wrong <= 2 {
+				one := workflow{w.naiveSpec, w.shape, [][]record{records}}
+				t.Errorf("hour %d, case %s: %s\n%s%sfound   %+v\noracle  %+v", end, records[0].id, strings.Join(faults, "; "), w.yaml(), jsonLines(0, end, one), got, possible)
+			}
+		}
+		if wrong > 2 {
+			t.Errorf("hour %d: %d cases of %s differ in all", end, wrong, w.name)
+		}
+	}
+	t.Logf("hour %d: %d of %d findings; %d of %d rules of cases are unchecked, and not by the oracle", end, found, expected, unchecked, rules)
+	if end == lastHour && (len(kinds) < 5 || found*3 < expected*2 || unchecked*2 > rules) {
+		t.Errorf("this proves too little: too much is unchecked, or the findings are only of the kinds %v", kinds)
+	}
+	return skipped
+}

@@ -1,0 +1,371 @@
+package main
+
+// The oracle of TestEveryWayInFindsTheSame. It is written from docs/rules.md, docs/concepts.md and docs/logs.md, and uses nothing of Spex.
+// If the two disagree, the manual decides.
+
+import (
+	"slices"
+)
+
+// Times are whole hours, and amounts are tenths.
+const (
+	absent  = -1 << 30 // a field that a record lacks
+	forever = 1 << 30  // the timeout "none"
+)
+
+const (
+	firstState = "s0"
+	// creation is the action of a record that says only that its case begins.
+	creation = "__initialisation__"
+)
+
+type edge struct{ from, action, to string }
+
+// naiveSpec is a specification with "model: specification".
+type naiveSpec struct {
+	name       string
+	edges      []edge
+	conditions []naiveCondition
+	deadlines  []naiveDeadline
+	stay       map[string]int // timeouts
+	pause      int            // transition_timeout, or forever
+}
+
+// operand is data.n, sum.A.n, count.A, last.A.n, the hours since the last A, or a constant.
+type operand struct {
+	kind, action string
+	constant     int
+}
+
+// naiveCondition requires that the sum of left is at most that of right.
+type naiveCondition struct {
+	name        string
+	actions     []string
+	left, right []operand
+	// unlessFirst, if set, is an action: the rule holds until there was such a step.
+	unlessFirst string
+	perKey      bool
+}
+
+type naiveDeadline struct {
+	name            string
+	actions, expect []string
+	within          int // absent: until the time in the field due
+	perKey          bool
+}
+
+// record is a row of a log. What the log does not have is empty.
+type record struct {
+	id                 string
+	hour               int
+	old, action, state string
+	n, due             int
+	key                string
+}
+
+// finding is something wrong in one case, at the hour of the step that is wrong or that opened the deadline.
+type finding struct {
+	kind, rule string
+	hour       int
+}
+
+// verdict is what is found in a case.
+type verdict struct {
+	findings  []finding
+	unchecked []string // rules
+	adopted   bool
+	// doubtful has the rules that name an action which a step may or may not have had. Only the oracle sets it.
+	doubtful []string
+}
+
+// happening is a step, with all that its record left open filled in.
+type happening struct {
+	record
+	// wrong is "forbidden", "missed" or empty.
+	wrong string
+	// guessed is set if the record fits other actions too.
+	guessed bool
+}
+
+// leads reports whether transitions lead from one state to another, or the two are the same.
+func (s naiveSpec) leads(from, to string) bool {
+	reached := map[string]bool{from: true}
+	for range s.edges {
+		for _, e := range s.edges {
+			reached[e.to] = reached[e.to] || reached[e.from]
+		}
+	}
+	return reached[to]
+}
+
+// actionsAround returns the actions that can come before a state, and those that can come after it.
+func (s naiveSpec) actionsAround(state string) (before, after []string) {
+	for _, e := range s.edges {
+		if s.leads(firstState, e.from) && s.leads(e.to, state) {
+			before = append(before, e.action)
+		}
+		if s.leads(state, e.from) {
+			after = append(after, e.action)
+		}
+	}
+	return before, after
+}
+
+func (s naiveSpec) reentered() bool {
+	return slices.ContainsFunc(s.edges, func(e edge) bool { return e.to == firstState })
+}
+
+// fitting returns the transitions that a record without an old state may be.
+func (s naiveSpec) fitting(r record) []edge {
+	return slices.DeleteFunc(slices.Clone(s.edges), func(e edge) bool { return r.action != "" && r.action != e.action || r.state != "" && r.state != e.to })
+}
+
+// mustBeNew says whether a record shows by itself that it is the first of its case.
+func (s naiveSpec) mustBeNew(r record) bool {
+	ways := s.fitting(r)
+	onlyFromFirst := r.old == "" && len(ways) > 0 && !slices.ContainsFunc(ways, func(e edge) bool { return e.from != firstState })
+	return !s.reentered() && (r.action == creation || r.action == "" && r.old == "" && r.state == firstState || r.old == firstState || onlyFromFirst)
+}
+
+// adoptable says whether a record shows in which state its case is.
+func (s naiveSpec) adoptable(r record) bool {
+	ways := s.fitting(r)
+	return r.state != "" || !slices.ContainsFunc(ways, func(e edge) bool { return e.to != ways[0].to })
+}
+
+// beganEarlier says whether the first record of a case shows that it is not the first that happened.
+func (s naiveSpec) beganEarlier(first record) bool {
+	return first.old != "" && !s.mustBeNew(first)
+}
+
+// target is the state after an action, for a record without a state.
+func (s naiveSpec) target(from, action string) string {
+	targets, moves := map[string]bool{}, false
+	for _, e := range s.edges {
+		if e.action == action {
+			if e.from == from {
+				return e.to
+			}
+			targets[e.to], moves = true, moves || e.from != e.to
+		}
+	}
+	known := slices.ContainsFunc(s.edges, func(e edge) bool { return e.from == from || e.to == from })
+	for to := range targets {
+		if known && moves && len(targets) == 1 {
+			return to
+		}
+	}
+	return from
+}
+
+// pasts returns every sequence of steps that the records can stand for: several, if a state fits several actions.
+func (s naiveSpec) pasts(records []record) [][]happening {
+	state := firstState
+	if s.beganEarlier(records[0]) {
+		state = records[0].old
+	}
+	pasts := [][]happening{{{record: record{hour: records[0].hour, action: creation, state: state}}}}
+	add := func(choices ...happening) {
+		var longer [][]happening
+		for _, past := range pasts {
+			for _, h := range choices {
+				h.guessed = len(choices) > 1
+				longer = append(longer, append(slices.Clone(past), h))
+			}
+		}
+		pasts, state = longer, choices[0].state
+	}
+	for _, r := range records {
+		if r.old != "" && r.old != state {
+			add(happening{record: record{hour: r.hour, state: r.old}, wrong: "missed"})
+		}
+		if r.action == creation || r.action == "" && r.state == state {
+			continue
+		}
+		if r.state == "" {
+			r.state = s.target(state, r.action)
+		}
+		var choices []happening
+		for _, e := range s.edges {
+			if e.from == state && e.to == r.state && (r.action == "" || r.action == e.action) {
+				h := happening{record: r}
+				h.action = e.action
+				choices = append(choices, h)
+			}
+		}
+		if choices == nil {
+			choices = []happening{{record: r, wrong: "forbidden"}}
+		}
+		add(choices...)
+	}
+	return pasts
+}
+
+// judge returns a verdict for each possible past of a case. Nothing else has happened until the hour end, which is included.
+func (s naiveSpec) judge(records []record, end int) (verdicts []verdict) {
+	for _, steps := range s.pasts(records) {
+		v := verdict{adopted: s.beganEarlier(records[0])}
+		for _, h := range steps {
+			if h.wrong != "" {
+				v.findings = append(v.findings, finding{h.wrong, "", h.hour})
+			}
+		}
+		unseen, ahead := s.actionsAround(steps[0].state) // there are no unseen actions if the case begins
+		if !v.adopted {
+			unseen = nil
+		}
+		var guessed []string
+		for _, h := range steps {
+			if h.guessed {
+				guessed = append(guessed, h.action)
+			}
+		}
+		for _, c := range s.conditions {
+			if slices.ContainsFunc(guessed, c.counts) || overlap(guessed, c.actions) {
+				v.doubtful = append(v.doubtful, c.name)
+			}
+			c.judge(steps, !slices.ContainsFunc(unseen, c.counts), &v)
+		}
+		for _, d := range s.deadlines {
+			if overlap(guessed, d.actions) || overlap(guessed, d.expect) {
+				v.doubtful = append(v.doubtful, d.name)
+			}
+			if overlap(unseen, d.actions) && overlap(ahead, d.expect) {
+				v.unchecked = append(v.unchecked, d.name)
+			}
+			d.judge(steps, end, &v)
+		}
+		s.judgeTimeouts(steps, end, &v)
+		verdicts = append(verdicts, v)
+	}
+	return verdicts
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
+}
+
+func (s naiveSpec) terminal(state string) bool {
+	return slices.ContainsFunc(s.edges, func(e edge) bool { return e.to == state }) && !slices.ContainsFunc(s.edges, func(e edge) bool { return e.from == state })
+}
+
+func (s naiveSpec) judgeTimeouts(steps []happening, end int, v *verdict) {
+	for i, h := range steps {
+		limit, ofState := s.stay[h.state]
+		if s.terminal(h.state) || ofState && i > 0 && steps[i-1].state == h.state {
+			continue
+		}
+		if !ofState {
+			limit = s.pause
+		}
+		until := end + 1
+		if j := slices.IndexFunc(steps[i+1:], func(next happening) bool { return !ofState || next.state != h.state }); j >= 0 {
+			until = steps[i+1+j].hour
+		}
+		if until > h.hour+limit {
+			v.findings = append(v.findings, finding{"timeout", "", h.hour})
+		}
+	}
+}
+
+func (d naiveDeadline) judge(steps []happening, end int, v *verdict) {
+	type deadline struct{ opened, passes int }
+	open := map[string]deadline{}
+	closeAt := func(key string, hour int) {
+		if o, ok := open[key]; ok && hour > o.passes {
+			v.findings = append(v.findings, finding{"rule_overdue", d.name, o.opened})
+		}
+		delete(open, key)
+	}
+	for _, h := range steps {
+		closes, opens := slices.Contains(d.expect, h.action), slices.Contains(d.actions, h.action)
+		if !d.perKey {
+			h.key = "all"
+		}
+		for key, o := range open {
+			if h.hour > o.passes || closes && (key == h.key || h.key == "") {
+				closeAt(key, h.hour)
+			}
+		}
+		_, isOpen := open[h.key]
+		switch {
+		case h.key == "" && (opens || closes), opens && !isOpen && d.within == absent && h.due == absent:
+			v.unchecked = append(v.unchecked, d.name)
+		case opens && !isOpen && d.within == absent:
+			open[h.key] = deadline{h.hour, h.due}
+		case opens && !isOpen:
+			open[h.key] = deadline{h.hour, h.hour + d.within}
+		}
+	}
+	for key := range open {
+		closeAt(key, end+1)
+	}
+}
+
+func (c naiveCondition) counts(action string) bool {
+	return action != "" && (action == c.unlessFirst || slices.ContainsFunc(slices.Concat(c.left, c.right), func(t operand) bool { return t.action == action }))
+}
+
+func (c naiveCondition) judge(steps []happening, seenAll bool, v *verdict) {
+	for i, h := range steps {
+		applies := slices.Contains(c.actions, h.action)
+		if c.perKey && h.key == "" && (applies || c.counts(h.action)) { // every action that a rule mentions needs the key
+			v.unchecked = append(v.unchecked, c.name)
+			continue
+		}
+		if !applies {
+			continue
+		}
+		earlier, whole := map[string][]happening{}, seenAll
+		for _, e := range steps[:i] {
+			if c.perKey && e.key == "" && c.counts(e.action) {
+				whole = false
+			}
+			if !c.perKey || e.key == h.key {
+				earlier[e.action] = append(earlier[e.action], e)
+			}
+		}
+		left, right := total(c.left, h, earlier, whole), total(c.right, h, earlier, whole)
+		switch {
+		case c.unlessFirst != "" && whole && earlier[c.unlessFirst] == nil:
+		case left == absent || right == absent, left > right && c.unlessFirst != "" && !whole:
+			v.unchecked = append(v.unchecked, c.name)
+		case left > right:
+			v.findings = append(v.findings, finding{"rule_broken", c.name, h.hour})
+		}
+	}
+}
+
+// total adds terms at a step, or returns absent. whole says that earlier has all earlier steps.
+func total(terms []operand, h happening, earlier map[string][]happening, whole bool) (sum int) {
+	for _, t := range terms {
+		var values []int
+		switch steps := earlier[t.action]; {
+		case t.kind == "number" || t.kind == "hours":
+			values = []int{t.constant}
+		case t.kind == "data":
+			values = []int{h.n}
+		case !whole:
+			return absent
+		case t.kind == "count":
+			values = []int{10 * len(steps)}
+		case t.kind == "sum":
+			for _, e := range steps {
+				values = append(values, e.n)
+			}
+		case steps == nil:
+			return absent
+		case t.kind == "last":
+			values = []int{steps[len(steps)-1].n}
+		case t.kind == "since":
+			values = []int{h.hour - steps[len(steps)-1].hour}
+		}
+		for _, value := range values {
+			if value == absent {
+				return absent
+			}
+			sum += value
+		}
+	}
+	return sum
+}
