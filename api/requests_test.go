@@ -256,7 +256,7 @@ func apiRules() map[string]requestRules {
 		"SetWatermark": {
 			&spexv1.SetWatermarkRequest{Source: "s"},
 			func(m proto.Message) error { return CheckWatermark(m.(*spexv1.SetWatermarkRequest)) },
-			map[string][]fieldValue{"namespace": namespaces, "read_until": moments,
+			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil,
 				"source": {{"empty", "", invalid}, {"long", text(spec.MaxSourceBytes + 1), limit}},
 				"specs":  {{"two", []string{"a", "b"}, fine}, {"empty", []string{""}, invalid}, {"many", slices.Repeat([]string{"a"}, maxSourceSpecs+1), limit}}},
 		},

@@ -280,7 +280,10 @@ func (b *catalogReader) read(rec *statev1.Record) error {
 		}
 	case *statev1.Record_Deviation, *statev1.Record_Review, *statev1.Record_ModelEvent:
 		b.current.catalog = append(b.current.catalog, rec)
-	case *statev1.Record_Decision, *statev1.Record_Watermark:
+	case *statev1.Record_Watermark:
+		kind.Watermark.CatchingUp = true // its source has to bring what came since
+		b.decisions = append(b.decisions, rec)
+	case *statev1.Record_Decision:
 		b.decisions = append(b.decisions, rec)
 	case *statev1.Record_Token:
 		b.tokens = append(b.tokens, rec)

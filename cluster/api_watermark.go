@@ -3,6 +3,9 @@ package cluster
 import (
 	"context"
 	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
@@ -26,10 +29,17 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 		}
 		cmd.Set = append(cmd.Set, &statev1.Watermark{
 			Namespace: namespace, Spec: name, Source: req.GetSource(), Until: api.UnixNanos(req.GetReadUntil()), CatchingUp: req.GetReadUntil() == nil,
+			Skipped: req.GetSkipped(), Gaps: req.GetGaps(),
 		})
 	}
 	for _, w := range n.catalog.machine.Watermarks(namespace, "") {
-		if w.GetSource() == req.GetSource() && limits.Allow(namespace, w.GetSpec()) && !slices.Contains(req.GetSpecs(), w.GetSpec()) {
+		if w.GetSource() != req.GetSource() || !limits.Allow(namespace, w.GetSpec()) {
+			continue
+		}
+		if resp.Known = true; w.GetUntil() != 0 {
+			resp.EarlierUntil = timestamppb.New(time.Unix(0, w.GetUntil()))
+		}
+		if !slices.Contains(req.GetSpecs(), w.GetSpec()) {
 			cmd.Remove, resp.Released = append(cmd.Remove, w), append(resp.Released, w.GetSpec())
 		}
 	}

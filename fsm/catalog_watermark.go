@@ -66,8 +66,12 @@ func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) Result {
 		}
 		w = proto.CloneOf(w)
 		w.Until, w.Time = min(w.Until, c.now), c.now
-		if old, _ := c.watermarks.Get(w); w.CatchingUp {
+		old, _ := c.watermarks.Get(w)
+		if w.CatchingUp {
 			w.Until = old.GetUntil()
+		}
+		if w.LostTime = c.now; w.Skipped|w.Gaps == 0 || w.Skipped == old.GetSkipped() && w.Gaps == old.GetGaps() {
+			w.Skipped, w.Gaps, w.LostTime = old.GetSkipped(), old.GetGaps(), old.GetLostTime()
 		}
 		c.watermarks.Set(w)
 	}

@@ -19,7 +19,7 @@ const noticeableLag = int64(time.Second)
 
 // timesOf returns the times of a request as rules see them.
 func (s *Shard) timesOf(req *request) rules.Step {
-	return rules.Step{Now: s.now, Arrived: req.arrived, EventTime: req.eventTime, ByEvents: s.level >= feature.EventTime}
+	return rules.Step{Now: s.now, Arrived: req.arrived, EventTime: req.eventTime, ByEvents: s.level >= feature.EventTime, Sourced: req.sourced}
 }
 
 // idleMet reports whether a request comes within a time of the last step of an instance, and when that time ends.
@@ -31,15 +31,15 @@ func (s *Shard) idleMet(in *instance, within int64, req *request) (met, impossib
 	return met, impossible, d.Due
 }
 
-// endIdle reports the transition timeout that the step which is about to be added has missed, unless the timers have.
+// endIdle reports the transition timeout that the step which is about to be added has missed, unless the timers have. A migration makes no report.
 func (s *Shard) endIdle(p *specState, key Key, in *instance, req *request) (impossible bool) {
 	if p.rules.timeout == 0 || in.history.len() == 0 || in.rules.GetEventClock() || req.step.afterGap() ||
-		req.eventTime == 0 && !req.sourced && in.rules.GetIdleDue() == 0 || p.ruleSet.Times(in.rules, in.state) {
+		req.eventTime == 0 && !req.sourced && in.rules.GetIdleDue() == 0 && in.seq != in.migrated || p.ruleSet.Times(in.rules, in.state) {
 		return false
 	}
 	met, impossible, due := s.idleMet(in, p.rules.timeout, req)
 	// A program does not send again what a restore has lost.
-	if !met && in.timedOut != in.seq && s.counts(p, timeoutDeadline, in.state) && (req.sourced || in.history.at(in.seq).time >= s.restore.ended) {
+	if !met && (in.timedOut != in.seq || in.seq == in.migrated && !in.history.at(in.seq).timedOut) && s.counts(p, timeoutDeadline, in.state) && (req.sourced || in.history.at(in.seq).time >= s.restore.ended) {
 		s.reportTimeout(key, in, due)
 	}
 	return impossible

@@ -215,3 +215,23 @@ func TestTotalsOfAnActionThatAVersionLackedAreUnknown(t *testing.T) {
 		w.want("broken and unchecked", fmt.Sprint(found.Rules(rules.Broken), found.Rules(rules.Unchecked)), want)
 	}
 }
+
+func TestALateStepReportsWhatAMigrationFound(t *testing.T) {
+	for _, limit := range limits {
+		w, _ := waitingTill(t, strings.ReplaceAll(limit.text, "5m", "2h"), 0, false)
+		w.lead(time.Hour)
+		w.migrate(byName + limit.text)
+		w.want("the migration", w.news(), "[]")
+		w.step("a", "lock")
+		w.want(limit.text, w.news(), "["+limit.reported+"]")
+	}
+}
+
+func TestARecordWithoutATimeAmongOldOnesIsCounted(t *testing.T) {
+	for _, limit := range limits {
+		w := newTills(t, byName+limit.text)
+		w.begin("a", "lock", "unlock")
+		w.stepAt("a", "lock", w.now.Add(-time.Hour), true)
+		w.want(limit.text, w.impossibleTimes(), "1")
+	}
+}

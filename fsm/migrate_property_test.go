@@ -78,7 +78,12 @@ func TestMigratedInstanceIsLikeOneThatBeganOnTheNewVersion(t *testing.T) {
 		w.migrate(next)
 		w.wait(0)
 		same("version, conformance, reports", []any{w.view("a").Spec, w.view("a").Conformance, w.s.LastReport()}, []any{w.newest, old.Conformance, reports})
-		w.read, twin.read = reports, twin.s.LastReport()
+		// What the twin has reported by now, the migrated instance reports when the late step comes.
+		passed := twin.news()
+		news := func(w *tills) []string {
+			return slices.DeleteFunc(w.news(), func(report string) bool { return slices.Contains(passed, report) })
+		}
+		w.read = reports
 		for range 6 {
 			if rapid.Bool().Draw(rt, "reload") {
 				w.reload()
@@ -87,7 +92,7 @@ func TestMigratedInstanceIsLikeOneThatBeganOnTheNewVersion(t *testing.T) {
 			observe := func(w *tills) []any {
 				w.wait(pause)
 				v, res := w.view("a"), w.step("a", step)
-				return []any{v.Expected(), v.Deadline, v.TimedOut, said(res.Outcome, res.Judgement), res.Rejected, res.Verdict, w.news()}
+				return []any{v.Expected(), v.Deadline, v.TimedOut, said(res.Outcome, res.Judgement), res.Rejected, res.Verdict, news(w)}
 			}
 			same(step, observe(w), observe(twin))
 		}

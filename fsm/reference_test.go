@@ -269,13 +269,6 @@ func (r *reference) take(key Key, id *refIdent, t model.Transition, reqID, body 
 	in := id.live
 	sp := r.specs[in.spec]
 	st := &refStep{ref: StepRef{key, in.incarnation, uint64(len(in.steps) + 1)}, spec: in.spec, t: t, verdict: ok, at: r.now, eventTime: eventTime}
-	// All event times are from one clock that is far ahead. It excuses no late step, also if no timer has come to that.
-	if len(in.steps) > 0 && eventTime != 0 && in.steps[len(in.steps)-1].eventTime == 0 {
-		if at, counts := r.refDeadline(in, false); counts && r.now > at {
-			in.steps[len(in.steps)-1].timedOut = true
-			r.timeouts++
-		}
-	}
 	_, known := sp.model[t]
 	switch {
 	case known, sp.mode != sealed && sp.learned[t]:
@@ -285,6 +278,13 @@ func (r *reference) take(key Key, id *refIdent, t model.Transition, reqID, body 
 		st.verdict = waiting
 		st.settled, st.version, st.before = sp.mode == sealed, sp.version, sp.pendingVersions
 		r.awaiting[st.ref] = st
+	}
+	// All event times are from one clock that is far ahead. It excuses no late step, also if no timer has come to that.
+	if len(in.steps) > 0 && eventTime != 0 && in.steps[len(in.steps)-1].eventTime == 0 {
+		if at, counts := r.refDeadline(in, false); counts && r.now > at {
+			in.steps[len(in.steps)-1].timedOut = true
+			r.timeouts++
+		}
 	}
 	in.steps = append(in.steps, st)
 	if v.Ref != st.ref || v.From != t.From || v.Action != t.Action || v.State != t.To || v.Verdict != st.verdict || v.Duplicate || v.Index != r.index || v.Spec != in.spec {

@@ -61,6 +61,8 @@ rules: [{name: cheap, action: submit, require: data.fee < 9}]
 			s.says("replay export --spec loan --concurrency 1 --fail-on-deviation --prefix "+strings.ReplaceAll(c.name, " ", "_")+" "+c.flags, c.status, c.want...)
 		})
 	}
+	root.write("export", logText("case,activity,time,fee|a,submit,@1,1|a,approve,,|b,submit,@2,1"))
+	root.says("log check export loan.yaml --fail-on-unchecked", 1, "not everything was checked: 1 event without a time")
 	const replay = "replay export --spec loan --concurrency 1 --continue"
 	root.write("export", logText(waits))
 	root.says(replay, 0)

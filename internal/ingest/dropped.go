@@ -11,6 +11,7 @@ import (
 const (
 	noteOutOfOrder = "records are out of order, as in an export with the newest first, or an older file after a newer one: their steps are dropped. " +
 		"Put them in order, oldest first, and use --read-again. If only clocks differ, set clock_skew in the mapping"
+	noteUnplaced     = "steps of unknown instances are skipped, since their action may lead to several states: give the mapping a state, or begins"
 	noteMaybeErased  = "steps are dropped that may be of erased instances: Spex keeps no identifiers of these, and cannot tell for sure"
 	noteOtherMapping = "the mapping has changed since records were read: they count as they were mapped then. To judge those of a file or topic anew, use --read-again"
 	noteKept         = "instances are not judged anew, since they have steps from programs, from other mappings, or from before the start of this input"
@@ -29,6 +30,11 @@ func (p *Pipeline) noteDropped(it *item, r *spexv1.StepResponse) {
 				args = append(args, "event_time", it.step.EventTime.AsTime().Format(time.RFC3339Nano))
 			}
 			p.Log.Warn("dropped a step that is out of order", args...)
+		}
+	case client.EffectSkipped:
+		if it.step.Adopt {
+			p.counts.Unplaced++
+			p.sayOnce(noteUnplaced, "first", it.place.String())
 		}
 	case client.EffectMaybeErased:
 		p.sayOnce(noteMaybeErased, "place", it.place.String())

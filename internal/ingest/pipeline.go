@@ -190,7 +190,7 @@ func (p *Pipeline) run(ctx context.Context) error {
 	flushed := sink{p}.Flush(p.failed)
 	stop()
 	marking.Wait()
-	ended := mark.end(context.WithoutCancel(ctx), whole && flushed == nil && context.Cause(p.failed) == nil && !p.MoreFollows)
+	ended := mark.end(context.WithoutCancel(ctx), whole && flushed == nil && context.Cause(p.failed) == nil && !p.MoreFollows, err != nil)
 	p.warnOfUnused()
 	if p.readings.endsEarly() {
 		p.noteGap(noteEndsEarly)

@@ -35,6 +35,8 @@ type Counts struct {
 	Effects                 [len(Effects)]int64
 	// OtherMapping counts the steps of records that were read before with another mapping. They may never have been judged.
 	OtherMapping int64
+	// Unplaced counts the steps that were to adopt an instance, and were skipped since their action leads to several states.
+	Unplaced int64
 	// Replaced counts the instances that ReadAgain has judged anew, and Kept those that it could not.
 	Replaced, Kept int64
 	// Conformance counts the steps that this run has added to histories.

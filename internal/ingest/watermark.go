@@ -90,34 +90,46 @@ type watermark struct {
 	// kept is set once Spex may have a watermark of the run, failing while the log says that it takes none.
 	kept, failing bool
 	sent          time.Time
+	// lost is the sum of the counts that were sent.
+	lost uint64
+	// found is what Spex had of the mapping before the run. It is nil unless the first request has succeeded.
+	found *spexv1.SetWatermarkResponse
 }
 
 // begin says that the source is catching up.
-func (w *watermark) begin(ctx context.Context) { w.send(ctx, time.Time{}) }
+func (w *watermark) begin(ctx context.Context) { w.found = w.send(ctx, time.Time{}) }
 
 // keep moves the watermark until ctx ends.
 func (w *watermark) keep(ctx context.Context) {
 	for signal.Sleep(ctx, watermarkEvery) == nil {
 		_, done := w.queue.steps()
 		// A copy that stands by has nothing to say, and must not overrule the one that works.
-		if at := w.progress.until(done); w.failing || !at.Equal(w.sent) {
+		if at := w.progress.until(done); w.failing || !at.Equal(w.sent) || w.losses(&spexv1.SetWatermarkRequest{}) != w.lost {
 			w.send(ctx, at)
 		}
 	}
 }
 
-func (w *watermark) send(ctx context.Context, at time.Time) {
+// losses adds to a request what the run has skipped or lost, and returns the sum.
+func (w *watermark) losses(req *spexv1.SetWatermarkRequest) uint64 {
+	c := w.Counts()
+	req.Skipped, req.Gaps = uint64(c.Bad+c.Refused+c.Unplaced), uint64(c.Source.Gaps)
+	return req.Skipped + req.Gaps
+}
+
+func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermarkResponse {
 	req := &spexv1.SetWatermarkRequest{Source: w.Mapping.Name, Specs: w.Mapping.Specs()}
 	if until := at.Add(-w.Mapping.Delay); until.Unix() > 0 {
 		req.ReadUntil = timestamppb.New(until)
 	}
 	brief, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
-	_, err := w.SetWatermark(brief, req)
+	lost := w.losses(req)
+	resp, err := w.SetWatermark(brief, req)
 	w.kept = w.kept || !errors.Is(err, client.ErrFeatureLevel)
 	switch failure, _ := errors.AsType[*client.Error](err); {
 	case err == nil:
-		w.sent = at
+		w.sent, w.lost = at, lost
 	case w.failing || brief.Err() != nil || failure != nil && failure.Temporary(): // the lanes report outages
 	case errors.Is(err, client.ErrFeatureLevel):
 		w.Log.Warn("until all servers are upgraded, deadlines and timeouts count from the arrival of a step, so those that passed before it are missed", "error", w.Describe(err))
@@ -125,22 +137,32 @@ func (w *watermark) send(ctx context.Context, at time.Time) {
 		w.Log.Warn("Spex does not take the watermark, so deadlines and timeouts may pass too early or wait", "error", w.Describe(err))
 	}
 	w.failing = err != nil
+	return resp
 }
 
-// end removes the watermark if the whole input is stored. Otherwise it says that deadlines wait.
-func (w *watermark) end(ctx context.Context, complete bool) error {
+// end removes the watermark if the whole input is stored, or if the source could not be opened at the first start. Otherwise it says that
+// deadlines wait. A run that ends does not remove the watermark of one that followed its source.
+func (w *watermark) end(ctx context.Context, complete, failed bool) error {
 	release := "spex ingest release " + w.Mapping.Name
-	if !w.kept {
+	stillborn := failed && w.found != nil && !w.found.GetKnown() && w.sent.IsZero() && w.Counts().Records == 0
+	switch followed := w.found.GetEarlierUntil(); {
+	case !w.kept:
 		return nil
-	}
-	if !complete {
+	case complete && followed != nil:
+		w.send(ctx, followed.AsTime().Add(w.Mapping.Delay))
+		w.Log.Warn("another run of this mapping was following its source, and deadlines and timeouts still wait for that; if it is gone for good, run '" + release + "'")
+		return nil
+	case !complete && !stillborn:
+		if !w.failing && w.losses(&spexv1.SetWatermarkRequest{}) != w.lost {
+			w.send(ctx, w.sent)
+		}
 		w.Log.Info("deadlines and timeouts wait until this mapping runs again; if it will not, run '" + release + "'")
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopPatience+startPatience)
 	defer cancel()
 	if _, err := w.SetWatermark(ctx, &spexv1.SetWatermarkRequest{Source: w.Mapping.Name}); err != nil && !errors.Is(err, client.ErrFeatureLevel) {
-		return fmt.Errorf("all steps are stored, but deadlines and timeouts still wait for more: run '%s': %w", release, err)
+		return fmt.Errorf("deadlines and timeouts still wait for this mapping: run '%s': %w", release, err)
 	}
 	return nil
 }

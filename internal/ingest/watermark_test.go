@@ -2,7 +2,9 @@ package ingest
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,7 +17,7 @@ import (
 )
 
 // watermarks makes a rig note what it says of itself. The function returns that since its last call.
-func (r *rig) watermarks() func() string {
+func (r *rig) watermarks(before *spexv1.SetWatermarkResponse) func() string {
 	start := time.Now()
 	var said []string
 	r.SetWatermark = func(_ context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
@@ -25,8 +27,11 @@ func (r *rig) watermarks() func() string {
 		} else if req.GetReadUntil() != nil {
 			text = req.GetReadUntil().AsTime().Sub(start).String()
 		}
+		if req.GetSkipped() > 0 {
+			text += fmt.Sprint(" skipped ", req.GetSkipped())
+		}
 		r.with(func() { said = append(said, text) })
-		return &spexv1.SetWatermarkResponse{}, nil
+		return before, nil
 	}
 	return func() (text string) {
 		r.with(func() { text, said = fmt.Sprint(said), nil })
@@ -37,7 +42,7 @@ func (r *rig) watermarks() func() string {
 func TestTheWatermarkMovesOnlyOverWhatIsStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "delay: 2s\n")
-		said := r.watermarks()
+		said := r.watermarks(&spexv1.SetWatermarkResponse{})
 		r.failWith(typesv1.Reason_REASON_UNAVAILABLE)
 		r.source = readFunc(func(ctx context.Context, s source.Sink) error {
 			if err := s.Put(ctx, source.Record{JSON: ofTwenty(1), Position: source.Position{Stream: "s"}}); err != nil {
@@ -66,7 +71,7 @@ func TestTheWatermarkEndsWithTheInput(t *testing.T) {
 	for more, want := range map[bool]string{false: "[catching up ended]", true: "[catching up]"} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, "")
-			said := r.watermarks()
+			said := r.watermarks(&spexv1.SetWatermarkResponse{})
 			r.MoreFollows = more
 			r.start(3, false, ofTwenty)
 			if err, got := <-r.ended, said(); err != nil || got != want {
@@ -86,5 +91,37 @@ func TestAPipeGoesByItsRecordsWhileTheyCome(t *testing.T) {
 	now = now.Add(flowingFor)
 	if p.reach(reached{1, now}, false, now); !p.until(1).Equal(now) {
 		t.Errorf("once it is quiet: %v", p.until(1))
+	}
+}
+
+func TestARunLeavesOnlyTheWatermarksThatAreNeeded(t *testing.T) {
+	for name, c := range map[string]struct {
+		known, followed bool
+		read            string
+		err             error
+		want            string
+	}{
+		"a mistyped path":            {err: fs.ErrNotExist, want: "[catching up ended]"},
+		"a file that is gone":        {known: true, err: fs.ErrNotExist, want: "[catching up]"},
+		"a failure after a record":   {read: `{"id":1}`, err: fs.ErrClosed, want: "[catching up catching up skipped 1]"},
+		"the last run of a backfill": {known: true, want: "[catching up ended]"},
+		"beside a stopped follower":  {known: true, followed: true, want: "[catching up -1h0m0s]"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, before := newRig(t, ""), &spexv1.SetWatermarkResponse{Known: c.known}
+			if c.followed {
+				before.EarlierUntil = timestamppb.New(time.Now().Add(-time.Hour))
+			}
+			said := r.watermarks(before)
+			r.source = readFunc(func(ctx context.Context, s source.Sink) error {
+				if c.read != "" {
+					return errors.Join(s.Put(ctx, source.Record{JSON: c.read}), c.err)
+				}
+				return c.err
+			})
+			if err, got := r.Pipeline.Run(t.Context()), said(); !errors.Is(err, c.err) || got != c.want {
+				t.Errorf("%s: %v, %s; want %s", name, err, got, c.want)
+			}
+		})
 	}
 }

@@ -109,7 +109,7 @@ func (c *check) close(rule int, key string) {
 	} else {
 		c.state.Late |= bit
 	}
-	if c.withdraw(d, 0, c.inTime); met || d.Overdue {
+	if c.withdraw(d, 0, c.inTime); met || d.Overdue && (!d.Unreported || !c.ByEvents || len(d.Earlier) > 0) {
 		return
 	}
 	if f := c.findLate(d); c.EventTime != 0 {

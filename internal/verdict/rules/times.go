@@ -56,6 +56,8 @@ func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible
 	case st.EventTime == 0 || early:
 		return st.Arrived <= d.Due, early
 	}
+	// A source keeps its order, so the step that opened it lacks its true time.
+	untimed := st.ByEvents && st.Sourced && d.Happened == 0 && d.Due == d.EventDue && st.EventTime < d.Due-d.Within-Skew
 	// An event time after the arrival is that of a fast clock. If both steps have one, it may be the same.
-	return st.EventTime <= d.EventDue || !fast && st.Arrived <= min(d.Due, d.EventDue), st.ahead()
+	return st.EventTime <= d.EventDue || !fast && st.Arrived <= min(d.Due, d.EventDue), untimed || st.ahead()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/text/wording"
@@ -12,7 +13,7 @@ import (
 )
 
 // A source counts as behind if its watermark has not moved for stillFor, or is older than behindBy.
-const stillFor, behindBy = 30 * time.Second, 5 * time.Minute
+const stillFor, behindBy = 10 * time.Second, 5 * time.Minute
 
 // sourcesBehind has a blind spot for each source whose steps may be missing at a time.
 func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
@@ -26,8 +27,27 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 		if still {
 			why = fmt.Sprintf("the source %q is behind or stopped, and deadlines wait for it. If it is gone for good, see 'spex ingest release'.", w.Source)
 		}
-		b.Text = "Not checked " + since(b) + ": " + why
+		b.Text = "Not checked" + since(b) + ": " + why
 		list = append(list, b)
+	}
+	return list
+}
+
+// sourcesLost has a blind spot for each source that has skipped or lost records in the time of a request, or else in the last day.
+func sourcesLost(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
+	for _, w := range marks {
+		if w.LostTime == 0 || w.LostTime < cmp.Or(nanos(req.GetSince()), now.Add(-quiet).UnixNano()) {
+			continue
+		}
+		var lost []string
+		if w.Skipped > 0 {
+			lost = append(lost, "skipped "+wording.Count(w.Skipped, "record"))
+		}
+		if w.Gaps > 0 {
+			lost = append(lost, "had "+wording.Count(w.Gaps, "gap"))
+		}
+		list = append(list, &spexv1.BlindSpot{Kind: SourceLost, Spec: w.Spec, Source: w.Source, Count: w.Skipped + w.Gaps, Text: fmt.Sprintf(
+			"The source %q has %s, last at %s: its log says where.", w.Source, strings.Join(lost, " and "), time.Unix(0, w.LostTime).UTC().Format("2006-01-02 15:04:05Z"))})
 	}
 	return list
 }
@@ -36,9 +56,9 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 func since(behind ...*spexv1.BlindSpot) string {
 	oldest := slices.MinFunc(behind, func(a, b *spexv1.BlindSpot) int { return cmp.Compare(nanos(a.Since), nanos(b.Since)) })
 	if oldest.Since == nil {
-		return "to the end yet"
+		return " yet"
 	}
-	return "since " + oldest.Since.AsTime().Format("2006-01-02 15:04:05Z")
+	return " since " + oldest.Since.AsTime().Format("2006-01-02 15:04:05Z")
 }
 
 // timeSpots adds up what the shards say about the times of a specification.

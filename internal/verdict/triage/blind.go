@@ -22,6 +22,7 @@ const (
 	RuleUnchecked  = "rule_unchecked"
 	RuleNeverRan   = "rule_never_ran"
 	SourceBehind   = "source_behind"
+	SourceLost     = "source_lost"
 	ImpossibleTime = "impossible_time"
 	Due            = "due"
 	OlderVersion   = "older_version"
@@ -101,7 +102,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 	if slices.ContainsFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return b.Kind == Due }) {
 		add(Due, "", 0, "Deadlines have passed that are not reported yet: try again in a moment.")
 	}
-	list = append(list, sourcesBehind(f.Watermarks, req, now)...)
+	list = slices.Concat(list, sourcesBehind(f.Watermarks, req, now), sourcesLost(f.Watermarks, req, now))
 	for _, c := range resp.Checked {
 		list = append(list, f.timeSpots(c.Spec, req)...)
 		newest := f.Specs[c.Spec].newest()

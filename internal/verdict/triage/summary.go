@@ -135,7 +135,9 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 		case RuleNeverRan:
 			clause = wording.Count(n, "rule") + " never ran"
 		case SourceBehind:
-			clause = "not checked " + since(of[kind]...)
+			clause = "a source not read" + since(of[kind]...)
+		case SourceLost:
+			clause = "a source has lost records"
 		case ImpossibleTime:
 			clause = wording.Count(count, "impossible time")
 		case Due:

@@ -32,7 +32,11 @@ type SetWatermarkRequest struct {
 	Specs []string `protobuf:"bytes,3,rep,name=specs,proto3" json:"specs,omitempty"`
 	// All steps that happened until then are stored. Without it, the source is catching up, and no
 	// deadline passes.
-	ReadUntil     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=read_until,json=readUntil,proto3" json:"read_until,omitempty"`
+	ReadUntil *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=read_until,json=readUntil,proto3" json:"read_until,omitempty"`
+	// How many records the source has skipped since its start, and how often it has lost some before
+	// it read them. The list of deviations shows the last numbers that were not 0.
+	Skipped       uint64 `protobuf:"varint,5,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Gaps          uint64 `protobuf:"varint,6,opt,name=gaps,proto3" json:"gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -95,10 +99,27 @@ func (x *SetWatermarkRequest) GetReadUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *SetWatermarkRequest) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *SetWatermarkRequest) GetGaps() uint64 {
+	if x != nil {
+		return x.Gaps
+	}
+	return 0
+}
+
 type SetWatermarkResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The specifications that no longer wait for the source.
-	Released      []string `protobuf:"bytes,1,rep,name=released,proto3" json:"released,omitempty"`
+	Released []string `protobuf:"bytes,1,rep,name=released,proto3" json:"released,omitempty"`
+	// Whether the source had a watermark before, and until when it had read, if it had ever caught up.
+	Known         bool                   `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
+	EarlierUntil  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=earlier_until,json=earlierUntil,proto3" json:"earlier_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -140,19 +161,37 @@ func (x *SetWatermarkResponse) GetReleased() []string {
 	return nil
 }
 
+func (x *SetWatermarkResponse) GetKnown() bool {
+	if x != nil {
+		return x.Known
+	}
+	return false
+}
+
+func (x *SetWatermarkResponse) GetEarlierUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EarlierUntil
+	}
+	return nil
+}
+
 var File_spex_v1_source_proto protoreflect.FileDescriptor
 
 const file_spex_v1_source_proto_rawDesc = "" +
 	"\n" +
-	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9c\x01\n" +
+	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xca\x01\n" +
 	"\x13SetWatermarkRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x14\n" +
 	"\x05specs\x18\x03 \x03(\tR\x05specs\x129\n" +
 	"\n" +
-	"read_until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\treadUntil\"2\n" +
+	"read_until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\treadUntil\x12\x18\n" +
+	"\askipped\x18\x05 \x01(\x04R\askipped\x12\x12\n" +
+	"\x04gaps\x18\x06 \x01(\x04R\x04gaps\"\x89\x01\n" +
 	"\x14SetWatermarkResponse\x12\x1a\n" +
-	"\breleased\x18\x01 \x03(\tR\breleased2\\\n" +
+	"\breleased\x18\x01 \x03(\tR\breleased\x12\x14\n" +
+	"\x05known\x18\x02 \x01(\bR\x05known\x12?\n" +
+	"\rearlier_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fearlierUntil2\\\n" +
 	"\rSourceService\x12K\n" +
 	"\fSetWatermark\x12\x1c.spex.v1.SetWatermarkRequest\x1a\x1d.spex.v1.SetWatermarkResponseB-Z+github.com/spexio/spex/proto/spex/v1;spexv1b\x06proto3"
 
@@ -176,13 +215,14 @@ var file_spex_v1_source_proto_goTypes = []any{
 }
 var file_spex_v1_source_proto_depIdxs = []int32{
 	2, // 0: spex.v1.SetWatermarkRequest.read_until:type_name -> google.protobuf.Timestamp
-	0, // 1: spex.v1.SourceService.SetWatermark:input_type -> spex.v1.SetWatermarkRequest
-	1, // 2: spex.v1.SourceService.SetWatermark:output_type -> spex.v1.SetWatermarkResponse
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	2, // 1: spex.v1.SetWatermarkResponse.earlier_until:type_name -> google.protobuf.Timestamp
+	0, // 2: spex.v1.SourceService.SetWatermark:input_type -> spex.v1.SetWatermarkRequest
+	1, // 3: spex.v1.SourceService.SetWatermark:output_type -> spex.v1.SetWatermarkResponse
+	3, // [3:4] is the sub-list for method output_type
+	2, // [2:3] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_source_proto_init() }

@@ -6150,8 +6150,8 @@ func (x *Checked) GetExisting() uint64 {
 type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "older_version", "no_steps", "learning", "pending",
-	// "held", "source_behind", "impossible_time", "out_of_order", "maybe_erased", "due", "shard",
-	// "truncated", "catalog" or "upgrade". There may be more.
+	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased",
+	// "due", "shard", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -6167,7 +6167,7 @@ type BlindSpot struct {
 	SpecVersion uint64      `protobuf:"varint,9,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// An expression that selects the instances of the specification that it is about, or empty.
 	Where string `protobuf:"bytes,10,opt,name=where,proto3" json:"where,omitempty"`
-	// For "source_behind": the source, and its watermark unless it has never caught up.
+	// The source that it is about. For "source_behind", also its watermark unless it has never caught up.
 	Source        string                 `protobuf:"bytes,40,opt,name=source,proto3" json:"source,omitempty"`
 	Since         *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields

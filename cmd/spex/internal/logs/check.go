@@ -234,5 +234,8 @@ func (c *logCheck) outcome(s *logcheck.Summary) error {
 	case list.GetFailing() > 0:
 		return cli.AnswerNo("deviations in %d of %s", s.Deviating, cli.Plural(s.Cases, "case"))
 	}
+	if c.unchecked && c.clock.on() && c.clock.untimed > 0 && list.GetUncheckedGate() == "" {
+		return cli.AnswerNo("not everything was checked: %s without a time", cli.Plural(c.clock.untimed, "event"))
+	}
 	return view.Gates{Deviation: true, Unchecked: c.unchecked}.Check(list)
 }

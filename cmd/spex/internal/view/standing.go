@@ -84,6 +84,7 @@ func worst(resp *spexv1.ListDeviationsResponse) []*spexv1.DeviationInfo {
 }
 
 // Since returns a function that reports whether a deviation has happened after this standing was read. Without a list, all have.
+// So have missed deadlines and timeouts, which mostly pass between two runs.
 func (s Standing) Since() func(*spexv1.DeviationInfo) bool {
 	seen := map[string]*spexv1.DeviationInfo{}
 	for _, resp := range s.lists {
@@ -94,7 +95,7 @@ func (s Standing) Since() func(*spexv1.DeviationInfo) bool {
 	return func(d *spexv1.DeviationInfo) bool {
 		count, last := triage.Seen(d)
 		countBefore, lastBefore := triage.Seen(seen[d.GetId()])
-		return count > countBefore || last > lastBefore
+		return count > countBefore || last > lastBefore || d.GetKind() == triage.RuleOverdue || d.GetKind() == triage.Timeout
 	}
 }
 

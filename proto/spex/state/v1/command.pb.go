@@ -1286,7 +1286,11 @@ type Watermark struct {
 	// The source may send steps from any time. The catalog keeps the earlier until.
 	CatchingUp bool `protobuf:"varint,5,opt,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
 	// When the source said so. The catalog sets it.
-	Time          int64 `protobuf:"varint,6,opt,name=time,proto3" json:"time,omitempty"`
+	Time int64 `protobuf:"varint,6,opt,name=time,proto3" json:"time,omitempty"`
+	// The last counts of SetWatermarkRequest that were not 0, and when they came. The catalog sets lost_time.
+	Skipped       uint64 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Gaps          uint64 `protobuf:"varint,8,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	LostTime      int64  `protobuf:"varint,9,opt,name=lost_time,json=lostTime,proto3" json:"lost_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1359,6 +1363,27 @@ func (x *Watermark) GetCatchingUp() bool {
 func (x *Watermark) GetTime() int64 {
 	if x != nil {
 		return x.Time
+	}
+	return 0
+}
+
+func (x *Watermark) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *Watermark) GetGaps() uint64 {
+	if x != nil {
+		return x.Gaps
+	}
+	return 0
+}
+
+func (x *Watermark) GetLostTime() int64 {
+	if x != nil {
+		return x.LostTime
 	}
 	return 0
 }
@@ -6519,7 +6544,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04kind\"m\n" +
 	"\rSetWatermarks\x12*\n" +
 	"\x03set\x18\x01 \x03(\v2\x18.spex.state.v1.WatermarkR\x03set\x120\n" +
-	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\xa0\x01\n" +
+	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\xeb\x01\n" +
 	"\tWatermark\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x16\n" +
@@ -6527,7 +6552,10 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05until\x18\x04 \x01(\x03R\x05until\x12\x1f\n" +
 	"\vcatching_up\x18\x05 \x01(\bR\n" +
 	"catchingUp\x12\x12\n" +
-	"\x04time\x18\x06 \x01(\x03R\x04time\"G\n" +
+	"\x04time\x18\x06 \x01(\x03R\x04time\x12\x18\n" +
+	"\askipped\x18\a \x01(\x04R\askipped\x12\x12\n" +
+	"\x04gaps\x18\b \x01(\x04R\x04gaps\x12\x1b\n" +
+	"\tlost_time\x18\t \x01(\x03R\blostTime\"G\n" +
 	"\x0eMarkDeviations\x125\n" +
 	"\tdecisions\x18\x01 \x03(\v2\x17.spex.state.v1.DecisionR\tdecisions\"\x90\x02\n" +
 	"\bDecision\x12\x1c\n" +
