@@ -3,6 +3,7 @@ package jsonl
 import (
 	"context"
 	"errors"
+	"iter"
 	"os"
 	"strings"
 	"time"
@@ -88,24 +89,31 @@ func (f *follower) goBack(lost bool) error {
 
 // streamOf returns the stream with which a file begins, or "" if it has no record or cannot be read.
 func (f *follower) streamOf(path string) string {
-	file, err := open(path)
-	if err != nil {
-		return ""
+	for line := range f.linesOf(path) {
+		return f.ids.of(line).branch(source.Position{}, line.Text).Stream
 	}
-	defer file.close()
-	in, err := file.from(file.start)
-	if err != nil {
-		return ""
-	}
-	options, ids := f.recordOptions(), newPositions("", f.Log)
-	options.LinesOnly = true
-	for records := jsonrecords.NewReader(in, options); ; {
-		line, err := records.Next()
-		if bad, isBad := errors.AsType[*jsonrecords.Error](err); err != nil && (!isBad || bad.Fatal) {
-			return ""
+	return ""
+}
+
+// linesOf returns the lines of a file that have positions, as far as it can be read.
+func (f *follower) linesOf(path string) iter.Seq[jsonrecords.Record] {
+	return func(yield func(jsonrecords.Record) bool) {
+		file, err := open(path)
+		if err != nil {
+			return
 		}
-		if r, _ := ids.record(line, nil, source.Place{}); r.Position.Stream != "" {
-			return r.Position.Stream
+		defer file.close()
+		in, err := file.from(file.start)
+		if err != nil {
+			return
+		}
+		options := f.recordOptions()
+		options.LinesOnly = true
+		for records := jsonrecords.NewReader(in, options); ; {
+			line, err := records.Next()
+			if bad, isBad := errors.AsType[*jsonrecords.Error](err); err != nil && (!isBad || bad.Fatal) || line.Text != "" && !yield(line) {
+				return
+			}
 		}
 	}
 }

@@ -165,14 +165,24 @@ func (c *chain) doubt(former []entry, after time.Time) bool {
 // atEnd implements order. It stays with a file until a newer one has text: until then, the writer may still be writing to it.
 func (c *chain) atEnd(t *tail) (again bool, err error) {
 	if t.next != nil {
-		if again = t.settled(); again {
-			t.end()
+		if !t.settled() {
+			return false, nil
+		}
+		hole := c.rotation.Load().missingBetween(t.FileInfo, t.next.FileInfo)
+		if hole != "" && t.holeSince.IsZero() {
+			t.holeSince = time.Now()
+		}
+		if hole != "" && time.Since(t.holeSince) < linger { // a rotation renames one file after another
+			return false, nil
+		}
+		if t.end(); t.rest != nil && hole != "" {
+			c.f.noteGap("a rotated file is missing: its lines are lost", "file", hole)
 		}
 		if t.rest != nil && t.missed {
 			c.f.noteGap("the file that was read last is gone, and is not among the rotated files: any file between it and the next one is lost; "+
 				"the key rotated says where they are", "file", t.path, "next", t.next.path)
 		}
-		return again, nil
+		return true, nil
 	}
 	if t.next, err = c.successor(t); errors.Is(err, errMoved) {
 		return true, nil
@@ -209,12 +219,21 @@ func (c *chain) successor(t *tail) (*tail, error) {
 		later = changedAfter(later, t.modified)
 	} else {
 		t.FileInfo = l.former[l.at].FileInfo
+		later = append(overtaken(l.former[:l.at], l.former[l.at], t.since), later...)
 	}
 	next, err := first(later, l.present)
 	if next != nil {
 		c.doubt(l.former, t.modified)
 	}
 	return next, err
+}
+
+// overtaken returns those of the older files that follow a file by their numbers, and were changed after a time: a slow writer has
+// made it look newer than they are. Packing may change a time too.
+func overtaken(older []entry, file entry, since time.Time) []entry {
+	return slices.DeleteFunc(changedAfter(older, since), func(e entry) bool {
+		return isPacked.MatchString(e.path) || generation(e.path) <= 0 || generation(e.path) >= generation(file.path)
+	})
 }
 
 func changedAfter(list []entry, at time.Time) []entry {

@@ -22,6 +22,8 @@ type cursor struct {
 	bookmark
 	// RotatedAs is the path that a rotated file had, if the usual names do not show it to be one.
 	RotatedAs string `json:"rotated_as,omitempty"`
+	// Left has the rotated files that were read to their ends, and may still get lines.
+	Left *leftFiles `json:"left,omitempty"`
 	// Set has the other files of a pattern.
 	Set *setCursor `json:"set,omitempty"`
 }
@@ -99,7 +101,7 @@ func loadCursor(path string) (*cursor, error) {
 		return nil, err
 	}
 	var c cursor
-	if err := json.Unmarshal(text, &c); err != nil || !c.valid() || !c.Set.valid() {
+	if err := json.Unmarshal(text, &c); err != nil || !c.valid() || !c.Set.valid() || !c.Left.valid() {
 		return nil, fmt.Errorf("%s is damaged: remove it, and the present file is read from its start", path)
 	}
 	return &c, nil

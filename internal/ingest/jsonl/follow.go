@@ -104,6 +104,8 @@ func (f *follower) begin(ctx context.Context) error {
 	}
 	if back && err == nil {
 		err = f.goBack(standing == source.Behind)
+	} else if first && err == nil {
+		err = f.takeOver(c == nil)
 	}
 	if first && err == nil {
 		f.stored.Store(new(f.cursor))
@@ -123,6 +125,9 @@ func (f *follower) run(ctx context.Context) error {
 			f.report(func(*source.Status) { f.file = t.entry })
 			err = f.read(ctx, t)
 			t.close()
+			if err == nil && t.next != nil && t.hasCursor {
+				f.cursor.Left = f.cursor.Left.with(t, f.cursor.bookmark)
+			}
 			if t = t.next; err != nil && t != nil {
 				t.close()
 			}
@@ -183,6 +188,9 @@ func (f *follower) read(ctx context.Context, t *tail) error {
 	if err := t.begin(f.MaxLineBytes); err != nil {
 		return err
 	}
+	if t.since = t.modified; t.hasCursor {
+		t.since = after.Modified
+	}
 	f.done.Store(t.offset)
 	base, prefix, known := t.offset, t.path+":", t.reported
 	options := f.recordOptions()
@@ -233,7 +241,13 @@ func (f *follower) fill(ctx context.Context, t *tail, p []byte) (int, error) {
 			f.noteOutage(nil)
 			err = signal.Sleep(ctx, pollEvery)
 		default:
-			err = f.caughtUp(ctx, time.Now())
+			at := time.Now()
+			if c, ok := f.order.(*chain); ok {
+				err = latecomers{c}.read(ctx, t)
+			}
+			if err == nil {
+				err = f.caughtUp(ctx, at)
+			}
 		}
 		if err != nil {
 			return 0, err

@@ -69,16 +69,23 @@ func (d *identities) goOn(after lastPosition) {
 }
 
 func (d *identities) position(record string) source.Position {
-	sum := uint32(xxhash.Sum64String(record))
+	sum := sumOf(record)
 	for d.next.Stream == "" || !d.continues(sum) {
-		name := sha256.Sum256(fmt.Appendf(nil, "%s%s %d %s", d.kind, d.next.Stream, d.next.Offset, record))
-		d.seek(source.Position{Stream: hex.EncodeToString(name[:12])})
+		d.seek(d.branch(d.next, record))
 	}
 	at := d.next
 	if d.next.Offset++; at.Offset < eagerRecords {
 		d.flush()
 	}
 	return at
+}
+
+func sumOf(record string) uint32 { return uint32(xxhash.Sum64String(record)) }
+
+// branch returns the start of the stream that a record begins if it differs from the one at a position.
+func (d *identities) branch(at source.Position, record string) source.Position {
+	name := sha256.Sum256(fmt.Appendf(nil, "%s%s %d %s", d.kind, at.Stream, at.Offset, record))
+	return source.Position{Stream: hex.EncodeToString(name[:12])}
 }
 
 // continues reports whether the stream has this record next, or has ended and takes it.

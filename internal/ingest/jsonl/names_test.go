@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -53,6 +54,8 @@ func (w *world) play(story string) {
 			must(w, errors.Join(err, os.WriteFile(other, old, 0o600), os.Chtimes(other, time.Time{}, info.ModTime()), os.Remove(path)))
 		case "start":
 			w.restart()
+		case "once":
+			must(w, read(w.Context(), Config{File: path, StateDir: w.config.StateDir}, w.options, w.store))
 		case "stop":
 			w.stop()
 		case "wait":
@@ -92,7 +95,29 @@ func TestFilesOfALog(t *testing.T) {
 		{name: "packed with xz", file: "s.log", want: "13", gaps: [2]int{2, 2},
 			story: "write s.log 1; start; away; pack s.log s.log.2.xz; write s.log 2; pack s.log s.log.1.xz; write s.log 3"},
 		{name: "packed with xz while it is watched", file: "s.log", want: "12", story: "write s.log 1; start; move s.log s.log.1; wait; pack s.log.1 s.log.1.xz; wait; write s.log 2; wait; away"},
+		{name: "a slow writer", file: "s.log", want: "12345",
+			story: "write s.log 1; start; move s.log s.log.1; write s.log 2; wait; away; write s.log.1 34; back; wait; write s.log 5"},
+		{name: "a slow writer, two rotations later", file: "s.log", want: "12345",
+			story: "write s.log 1; start; move s.log s.log.1; write s.log 2; wait; move s.log.1 s.log.2; move s.log s.log.1; write s.log 3; wait; write s.log.2 4; wait; away; write s.log.2 5"},
+		{name: "a slow writer makes its file the newer one", file: "s.log", want: "1234",
+			story: "write s.log 1; start; away; move s.log s.log.2; write s.log.1 3; write s.log.2 2; write s.log 4"},
+		{name: "late lines are packed", file: "s.log", want: "123",
+			story: "write s.log 1; start; move s.log s.log.1; write s.log 2; wait; away; write s.log.1 3; pack s.log.1 s.log.1.gz"},
+		{name: "late halves and bad lines", file: "s.log", want: "1234", bad: 2,
+			story: `write s.log 1; raw s.log x$; start; move s.log s.log.1; write s.log 2; wait; raw s.log {"n"; raw s.log.1 y${"n"; stop; start; raw s.log.1 :3}$; wait; away; raw s.log :4}$`},
+		{name: "a backfill, then a rotation", file: "s.log", want: "1234",
+			story: "write s.log.9 0; write s.log 1; once s.log; write s.log 2; move s.log s.log.2; write s.log.1 3; write s.log 4; start; wait; wait; away"},
+		{name: "a backfill, then whole files", file: "s.log", want: "123", story: "write s.log.2 1; once s.log*; write s.log.1 2; write s.log 3; start; wait; wait; away"},
+		{name: "a backfill of files that begin alike", file: "s.log", want: "1234",
+			story: "write s.log.2 12; write s.log.1 13; once s.log*; write s.log.1 4; write s.log 1; start; wait; away"},
+		{name: "a backfill of the present file", file: "s.log", want: "13", story: "write s.log.2 1; once s.log.2; write s.log.1 2; write s.log 3; once s.log; start; away"},
+		{name: "a missing number", file: "s.log", want: "134", gaps: [2]int{1, 1}, story: "write s.log 1; start; away; move s.log s.log.3; write s.log.1 3; write s.log 4"},
+		{name: "the first number is missing", file: "s.log", want: "13", gaps: [2]int{1, 1}, story: "write s.log 1; start; away; move s.log s.log.2; write s.log 3"},
+		{name: "an empty file has the number", file: "s.log", want: "13", story: "write s.log 1; start; away; move s.log s.log.2; write s.log.1; write s.log 3"},
+		{name: "numbers that rise", file: "s.log", want: "123", story: "write s.log.6 0; write s.log 1; start; away; move s.log s.log.7; write s.log.8 2; write s.log 3"},
 
+		{name: "a backfill, then a pattern", file: "*.log", want: "1234",
+			story: "write a.log 1; write b.log 2; once *.log; write a.log 3; move a.log a.log.1; write a.log 4; start; wait; away"},
 		{name: "dates", file: "s*.json", want: "12345", story: "write s0501.json 1; write s0502.json 2; start; away; write s0502.json 3; write s0503.json 4; write s0504.json 5"},
 		{name: "old dates are removed", file: "s*.json", want: "123", story: "write s0501.json 1; write s0502.json 2; start; away; remove s0501.json; write s0503.json 3"},
 		{name: "the last date is removed", file: "s*.json", want: "13", gaps: [2]int{1, 1}, story: "write s0501.json 1; start; away; write s0501.json 2; remove s0501.json; write s0503.json 3"},
@@ -123,6 +148,25 @@ func TestFilesOfALog(t *testing.T) {
 						w.Errorf("%s, %d restarts: got %s, want %s; bad lines %q, status %+v", c.name, restarts, got, c.want, w.bad, w.status)
 					}
 				})
+			})
+		}
+	}
+}
+
+func TestFirstRunWarns(t *testing.T) {
+	for story, want := range map[string]string{
+		"write app.log.1 1; write app.log 2":                         "left out",
+		"write app.log.1 1; write app.log 2; write all 12; once all": "count twice",
+		"write app.log.1 1; write app.log 2; once app.log*":          "",
+	} {
+		for _, pattern := range []string{"", "*.log"} {
+			inWorld(t, func(w *world) {
+				var log strings.Builder
+				w.pattern, w.options.Log = pattern, slog.New(slog.NewTextHandler(&log, nil))
+				w.play(story + "; start; stop")
+				if got := log.String(); !strings.Contains(got, want) || strings.Contains(got, "app.log.1") != (want != "") {
+					w.Errorf("%s, %q: %s", story, pattern, got)
+				}
 			})
 		}
 	}

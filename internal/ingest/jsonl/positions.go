@@ -19,15 +19,21 @@ func newPositions(dir string, log *slog.Logger) *positions {
 // record takes the next line of the input, and returns what there is for the sink.
 func (p *positions) record(line jsonrecords.Record, bad *jsonrecords.Error, at source.Place) (r source.Record, ok bool) {
 	r = source.Record{JSON: string(line.Value), Place: at}
-	if line.Text != "" && line.Prefixed {
-		r.Position = p.prefixed.position(line.Text)
-	} else if line.Text != "" {
-		r.Position = p.plain.position(line.Text)
+	if line.Text != "" {
+		r.Position = p.of(line).position(line.Text)
 	}
 	if bad != nil {
 		return source.Record{Err: bad.Err, Place: at}, true
 	}
 	return r, r.JSON != ""
+}
+
+// of returns the identities that count a line.
+func (p *positions) of(line jsonrecords.Record) *identities {
+	if line.Prefixed {
+		return &p.prefixed
+	}
+	return &p.plain
 }
 
 // goOn makes the next line follow a bookmark. The zero value begins an input.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -42,6 +43,35 @@ func (r rotation) former() ([]entry, error) {
 		alike, err := r.alike()
 		return r.entriesOf(append(paths, alike...)), err
 	})
+}
+
+// missingBetween returns the name of a file that the numbers of two others show to be missing, such as app.log.2 between app.log.3
+// and app.log.1, or "". The present file has the number 0, unless the numbers rise with the time.
+func (r rotation) missingBetween(older, newer fs.FileInfo) string {
+	former, _ := r.former() // the next look at the files reports an error
+	i := indexOf(former, older)
+	if i < 0 {
+		return ""
+	}
+	from, to, name := generation(former[i].path), 0, stemOf(unpackedName(former[i].path))
+	if from <= 0 || !slices.ContainsFunc(r.names(), func(path string) bool { return filepath.Base(path) == name }) {
+		return ""
+	}
+	if next := indexOf(former, newer); next >= 0 {
+		if to = generation(former[next].path); to <= 0 {
+			return ""
+		}
+	} else if i > 0 && generation(former[i-1].path) == from-1 {
+		return ""
+	}
+	dir := filepath.Dir(former[i].path)
+	paths, _ := filesIn(dir, regexp.QuoteMeta(name)+`\.[0-9]+`) // with the empty ones
+	for n := min(from, to) + 1; n < max(from, to); n++ {
+		if !slices.ContainsFunc(paths, func(path string) bool { return generation(path) == n }) {
+			return filepath.Join(dir, name+"."+strconv.Itoa(n))
+		}
+	}
+	return ""
 }
 
 // doubtful returns the files whose names may be those of rotated files, and that do not count as such.

@@ -27,7 +27,9 @@ type tail struct {
 	// watched is when its place among the rotated files was last known. missed is set if a file may have come and gone since.
 	watched time.Time
 	missed  bool
-	// over is set for a file of a pattern that gets no more lines.
+	// holeSince is when a number was first missed between its name and that of the next file.
+	holeSince time.Time
+	// over is set for a file of a pattern, or one that was left, that gets no more lines.
 	over bool
 	// reported is the last line that the sink has got.
 	reported int64
@@ -41,6 +43,8 @@ type tail struct {
 	maxLine       int
 	// modified is the time of the file at the last read that found bytes, and quietSince when that was.
 	modified, quietSince time.Time
+	// since is the time that the file had when the tail began, or when its bookmark was made.
+	since time.Time
 	// rest is set once the file has ended. It has what the next file begins with of the last line.
 	rest io.Reader
 }
