@@ -171,7 +171,8 @@ func TestDemo(t *testing.T) {
 		case <-dev.Done():
 			t.Errorf("%v ended with %v", cmd.Args[1:], dev.State())
 		}
-		if complaints.Len() > 0 {
+		// On a busy machine the nodes take a while to stop, and the command says so.
+		if strings.TrimPrefix(complaints.String(), "spex: stopping the nodes; a second signal ends it at once\n") != "" {
 			t.Errorf("%v wrote to stderr:\n%s", cmd.Args[1:], complaints.String())
 		}
 		if !strings.Contains(first, "pending --[ship]-> shipped") {
