@@ -98,7 +98,7 @@ func (s *Shard) readObservation(key Key, rec *record, c *statev1.Step, read read
 	switch {
 	case read == maybeErased && o.GetReading() != nil:
 		return s.drop(key, rec, c, effectMaybeErased)
-	case s.overtaken(rec, o):
+	case s.overtaken(rec, o) || s.contradicts(rec, c):
 		return s.drop(key, rec, c, effectOutOfOrder)
 	}
 	return Result{Value: s.noStepAnswer(key, rec, effectAlreadyRead)}
@@ -116,9 +116,11 @@ func (s *Shard) unreadObservation(key Key, rec *record, c *statev1.Step) Result 
 	if !did.unborn {
 		before = rec.live.ref(key)
 	}
-	switch {
+	switch had := rec.hadElsewhere(c); {
 	case repeated:
-	case s.tooOldFor(rec, c):
+	case had == effectAlreadyRead:
+		res = Result{Value: s.noStepAnswer(key, rec, had)}
+	case had == effectOutOfOrder || s.tooOldFor(rec, c):
 		res, did.outOfOrder = s.drop(key, rec, c, effectOutOfOrder), true
 	default:
 		res = s.newObservation(key, rec, c, body)

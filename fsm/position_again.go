@@ -33,7 +33,7 @@ func (s *Shard) readAgain(rec *record, c *statev1.Step) *typesv1.ReadingResult {
 	if !rec.onlyOf(o) || !rec.beginsWithin(c) {
 		s.editPosition(rec, len(rec.positions.list)-1, func(read *statev1.ReadRecord) { read.Again, read.Anew = again, false })
 		own, known := rec.positions.of(o.GetPosition().GetSource())
-		return &typesv1.ReadingResult{Kept: known && own.covers(positionOf(placeOf(o), "", 0))}
+		return &typesv1.ReadingResult{Kept: known && own.covers(positionOf(placeOf(o), "", 0)) || rec.hadElsewhere(c) != 0}
 	}
 	res := &typesv1.ReadingResult{ReplacedUntil: rec.latest(o.GetPosition().GetSource())}
 	for _, p := range rec.positions.list {

@@ -175,3 +175,56 @@ func TestHolesAreBounded(t *testing.T) {
 	r.gets(effectAlreadyRead, version(2))
 	r.gets(effectAlreadyRead, version(3))
 }
+
+func TestAnotherRecordWithAUsedNumber(t *testing.T) {
+	r := newReader(t)
+	start := r.now.Add(-time.Minute)
+	version := func(id, state string, n uint64, reading *typesv1.Reading) *statev1.Command {
+		cmd := ingested(id, state, n, 0, reading)
+		cmd.GetStep().Observation.Position.Global = false
+		cmd.GetStep().EventTime = start.Add(time.Duration(n) * time.Second).UnixNano()
+		return cmd
+	}
+	for id, reading := range map[string]*typesv1.Reading{"last": only(1), "earlier": only(1), "released": nil} {
+		r.gets(effectAdopted, version(id, "created", 1, reading))
+		r.gets(0, version(id, "active", 2, reading))
+		r.gets(effectUnchanged, version(id, "active", 3, reading))
+		r.gets(effectAlreadyRead, version(id, "active", 3, only(1)))
+		r.gets(effectAlreadyRead, version(id, "created", 1, only(1)))
+		r.gets(effectAlreadyRead, version(id, "completed", 3, only(2)))
+	}
+	r.gets(effectOutOfOrder, version("last", "completed", 3, only(1)))
+	r.gets(effectOutOfOrder, version("earlier", "completed", 2, only(1)))
+	r.gets(effectAlreadyRead, version("released", "completed", 3, only(1)))
+	r.gets(effectUnchanged, version("released", "active", 4, only(1)))
+	r.gets(effectAlreadyRead, version("released", "completed", 2, only(1)))
+
+	// A producer writes a record once more, and the source gives it another time.
+	written := func(late time.Duration, sourceTime bool) *statev1.Command {
+		cmd := version("copy", "active", 2, &typesv1.Reading{First: true, Last: true, Mapping: 1, SourceTime: sourceTime})
+		cmd.GetStep().Action = "start"
+		cmd.GetStep().EventTime += int64(late)
+		return cmd
+	}
+	r.gets(effectAdopted, version("copy", "created", 1, only(1)))
+	r.gets(0, written(0, true))
+	r.gets(effectAlreadyRead, written(time.Second, true))
+	if r.gets(effectOutOfOrder, written(time.Second, false)); r.dropped() != 3 {
+		t.Errorf("%d steps are counted", r.dropped())
+	}
+}
+
+func TestAKeptInstanceGetsNoStepTwice(t *testing.T) {
+	r := newReader(t)
+	merged := func(state string, line uint64) *statev1.Command {
+		cmd := ingested("a", state, line, 0, &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: 1})
+		cmd.GetStep().Observation.Position.Source = "other/f"
+		return cmd
+	}
+	r.gets(effectAdopted, ingested("a", "created", 1, 0, only(1)))
+	r.gets(0, ingested("a", "active", 2, 0, only(1)))
+	if res := r.gets(effectOutOfOrder, merged("created", 1)); !res.GetKept() { // without times, it may be a copy
+		t.Errorf("a stays, but: %v", res)
+	}
+	r.gets(0, merged("completed", 2))
+}

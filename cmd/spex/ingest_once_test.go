@@ -46,6 +46,7 @@ func TestIngestedRecordsCountOnce(t *testing.T) {
 		"mended":          func(s session) { mendedSession(s, "") },
 		"mended versions": func(s session) { mendedSession(s, ", position: e.v, event_id: e.v") },
 		"kept":            keptSession, "older": olderSession, "clocks": clocksSession, "overtaken": overtakenSession,
+		"merged": mergedSession, "lost update": lostUpdateSession, "misread": misreadSession,
 	} {
 		t.Run(name, func(t *testing.T) {
 			sh.env["SPEX_NAMESPACE"] = strings.ReplaceAll(name, " ", "-")
@@ -66,7 +67,7 @@ func editedSession(s session, more string) {
 	s.says("ingest m.yaml --fail-on-unchecked", 0, "4 already read", "!changed")
 	s.bills(more, []string{"false", "true"}, lines...)
 	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 4 (4 already read)", "the mapping has changed")
-	s.says("ingest m.yaml --fail-on-unchecked", 1, "4 steps read with another mapping")
+	s.says("ingest m.yaml --fail-on-unchecked", 1, "checked: 4 steps read with another mapping", "!0 instances")
 	s.bills(more, []string{`e.did == "credit"`, "false", "true"}, append(lines, "a credit 10 5")...)
 	s.says("ingest m.yaml --fail-on-deviation", 0, "steps 7 (2 taken, 5 already read)")
 	s.says("ingest m.yaml -o json", 0, `"other_mapping": 5`)
@@ -128,4 +129,31 @@ func overtakenSession(s session) {
 	s.bills(", position: e.v", everyBill, lines...)
 	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 7 (1 taken, 1 began, 2 already read, 3 dropped as out of order)")
 	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 7 (7 already read)", "3 steps out of order")
+}
+
+// A merged file has records that a kept instance has from other files, and one that is new.
+func mergedSession(s session) {
+	s.bills("", everyBill, "a charge 50 1", "a credit 30 3")
+	s.says("ingest m.yaml", 0)
+	s.says("instance transition a credit --data sum=1", 0)
+	s.bills("", everyBill, "a credit 10 4")
+	s.says("ingest m.yaml", 0, "1 taken")
+	s.bills("", everyBill, "b charge 1 0", "a charge 50 1", "a credit 30 3", "a credit 10 4", "a credit 2 5", "a credit 2 5")
+	s.says("ingest m.yaml --read-again --fail-on-deviation", 0, "steps 6 (2 taken, 1 began, 3 already read)", "1 left as they were")
+	s.says("ingest m.yaml --fail-on-deviation", 0, "6 already read")
+	s.says("instance get a -o json", 0, `"seq": 7`)
+}
+
+func lostUpdateSession(s session) {
+	lines := []string{"a charge 50 1", "a credit 30 2", "a credit 40 3", "a close 0 4"}
+	s.bills(", position: e.v", everyBill, lines...)
+	s.sh.stdin = strings.Replace(s.sh.stdin, `"v":3`, `"v":2`, 1)
+	s.says("ingest m.yaml --fail-on-deviation", 1, "steps 4 (2 taken, 1 began, 1 dropped as out of order)", "place=stdin:3")
+	s.says("ingest m.yaml --fail-on-deviation", 1, "4 already read", "1 step out of order")
+}
+
+func misreadSession(s session) {
+	s.bills("", everyBill, "a charge 11 1", "a credit 22 2", "b charge 33 3")
+	s.sh.stdin = strings.NewReplacer(`"sum":11`, `"sum":"2.345"`, `"sum":22`, `"sum":"1.234"`, `"sum":33`, `"sum":"12,50"`).Replace(s.sh.stdin)
+	s.says("ingest m.yaml --fail-on-unchecked", 1, "checked: 2 amounts that may have been misread", "!0 bad")
 }

@@ -10,7 +10,8 @@ import (
 // What the log says once in a run.
 const (
 	noteOutOfOrder = "records are out of order, as in an export with the newest first, or an older file after a newer one: their steps are dropped. " +
-		"Put them in order, oldest first, and use --read-again. If only clocks differ, set clock_skew in the mapping"
+		"Put them in order, oldest first, and use --read-again. If only clocks differ, set clock_skew in the mapping. " +
+		"With position, a record is also dropped if another one has had its number"
 	noteUnplaced     = "steps of unknown instances are skipped, since their action may lead to several states: give the mapping a state, or begins"
 	noteMaybeErased  = "steps are dropped that may be of erased instances: Spex keeps no identifiers of these, and cannot tell for sure"
 	noteOtherMapping = "the mapping has changed since records were read: they count as they were mapped then. To judge those of a file or topic anew, use --read-again"

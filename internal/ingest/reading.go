@@ -18,6 +18,7 @@ const (
 	firstStep = 1 << iota
 	lastStep
 	inOrder
+	sourceTime
 	allReadings
 )
 
@@ -51,6 +52,7 @@ func (rs *readings) begin(recovered int64) {
 	var all [allReadings]*typesv1.Reading
 	for i := range all {
 		all[i] = &typesv1.Reading{First: i&firstStep != 0, Last: i&lastStep != 0, Mapping: rs.mapping.Checksum, Again: rs.again, Recovered: recovered}
+		all[i].SourceTime = i&sourceTime != 0
 		if skew := rs.mapping.ClockSkew; i&inOrder == 0 {
 			all[i].SkewMillis, all[i].AllowedSkewMillis = uint64(skew.Any.Milliseconds()), uint64(skew.Allowed.Milliseconds())
 		}
@@ -86,6 +88,9 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) 
 		}
 		if !at.Global || r.Kind != source.Change || rs.mapping.Source.OfRows() {
 			kind |= inOrder
+		}
+		if !at.Global && step.EventTime != nil && step.EventTime.AsTime().Equal(r.Time) {
+			kind |= sourceTime
 		}
 		if step.Reading = shared[kind]; rs.again == 0 {
 			continue

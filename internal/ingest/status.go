@@ -37,6 +37,8 @@ type Counts struct {
 	OtherMapping int64
 	// Unplaced counts the steps that were to adopt an instance, and were skipped since their action leads to several states.
 	Unplaced int64
+	// Misread counts the amounts that were sent with a decimal mark that later ones have put in doubt.
+	Misread int64
 	// Replaced counts the instances that ReadAgain has judged anew, and Kept those that it could not.
 	Replaced, Kept int64
 	// Conformance counts the steps that this run has added to histories.
@@ -93,8 +95,10 @@ func (p *Pipeline) count(change func(*Counts)) {
 	change(&p.counts)
 }
 
+// countRecord counts a record that was mapped. The caller holds p.mapMu.
 func (p *Pipeline) countRecord(steps int, err error) {
 	p.count(func(c *Counts) {
+		c.Misread = p.mapper.Misread()
 		c.Records++
 		c.Steps += int64(steps)
 		if err != nil {

@@ -62,6 +62,9 @@ func (r *reading) TakeWarnings() (warnings []string) {
 	return warnings
 }
 
+// Misread returns how many amounts so far were read with a decimal mark that later ones have put in doubt.
+func (r *reading) Misread() int64 { return r.values.Misread() }
+
 // declare sets the types of the fields of a step.
 func (r *reading) declare(s *Step, types map[string]typesv1.DataType) {
 	for _, list := range [][]*expression{s.data, s.meta} {

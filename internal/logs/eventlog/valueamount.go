@@ -17,7 +17,9 @@ type amountEvidence struct {
 	// whole is the first small number without a mark. A program that writes 1.500 for one and a half writes 800.000, not 800.
 	whole string
 	// guessed is the first text that was read with a point although nothing showed it.
-	guessed  string
+	guessed string
+	// guesses counts such texts, until they count as misread.
+	guesses  int64
 	currency string
 }
 
@@ -54,6 +56,7 @@ func (r *FieldReader) amount(text string, isNumber bool) (string, error) {
 	e := &r.amounts
 	e.see(text, a)
 	if e.guessed != "" && e.comma != "" {
+		r.values.misread, e.guesses = r.values.misread+e.guesses, 0
 		r.values.say(r.name, "%q has a decimal comma, so %q and others before it may have been misread: give --decimal-mark comma", e.comma, e.guessed)
 	}
 	if e.currency == "" {
@@ -72,7 +75,7 @@ func (r *FieldReader) amount(text string, isNumber bool) (string, error) {
 	case isPlain && e.whole != "" && strings.HasSuffix(text, "0"):
 		why = fmt.Sprintf("it stands beside %q", e.whole)
 	case isPlain:
-		if e.guessed == "" {
+		if e.guesses++; e.guessed == "" {
 			e.guessed = strings.Clone(text)
 			r.values.say(r.name, "%q was read with a decimal point: if it means %s, give --decimal-mark comma", text, a.ByComma)
 		}

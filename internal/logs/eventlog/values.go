@@ -35,6 +35,7 @@ type Values struct {
 	warnsOfZone bool
 	notes       []string
 	said        map[string]bool
+	misread     int64
 }
 
 // NewValues returns a reader for a stream that has seen no value.
@@ -56,6 +57,9 @@ func (v *Values) TakeNotes() (notes []string) {
 	notes, v.notes = v.notes, nil
 	return notes
 }
+
+// Misread returns how many amounts were read with a decimal point before their column showed a decimal comma.
+func (v *Values) Misread() int64 { return v.misread }
 
 // A FieldReader reads the values of one column.
 type FieldReader struct {

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -188,15 +189,21 @@ func readSpecs(a *cli.App, m *mapping.Mapping, files []string) (defs []*typesv1.
 // check fails a gate for what never reached a history. A step that is out of order may hide any deviation, so it fails both.
 func (s ingestJSON) check(g view.Gates, outOfOrder uint64) error {
 	dropped := s.Refused + s.Effects["unknown"]
+	var missed tallies
+	missed.count(s.Bad, "bad record", "")
+	missed.count(s.Refused, "step", "refused")
+	missed.count(s.Effects["unknown"], "step", "of unknown instances")
+	missed.count(int64(s.Gaps), "gap", "in the source")
+	missed.count(s.Misread, "amount", "that may have been misread")
+	missed.count(s.OtherMapping, "step", "read with another mapping")
+	missed.count(s.Kept, "instance", "not judged anew")
 	switch {
 	case g.Any() && outOfOrder > 0:
 		return cli.AnswerNo("not everything was checked: %s out of order", cli.Plural(outOfOrder, "step"))
 	case g.Any() && s.Steps == dropped+s.Waiting+s.Effects["forgotten"]+s.Effects["maybe_erased"]:
 		return cli.AnswerNo("nothing was checked: no record became a step")
-	case g.Unchecked && s.Bad+dropped+int64(s.Gaps) > 0:
-		return cli.AnswerNo("not everything was checked: %s, %s refused or of unknown instances, %s in the source", cli.Plural(s.Bad, "bad record"), cli.Plural(dropped, "step"), cli.Plural(s.Gaps, "gap"))
-	case g.Unchecked && s.OtherMapping+s.Kept > 0:
-		return cli.AnswerNo("not everything was checked: %s read with another mapping, %s not judged anew", cli.Plural(s.OtherMapping, "step"), cli.Plural(s.Kept, "instance"))
+	case g.Unchecked && len(missed) > 0:
+		return cli.AnswerNo("not everything was checked: %s", strings.Join(missed, ", "))
 	}
 	return nil
 }

@@ -31,6 +31,7 @@ type ingestJSON struct {
 	Deviations   int64               `json:"deviations"`    // the sum of `unclear` and `forbidden`
 	Gaps         int                 `json:"gaps"`          // how often the source had lost records before they were read
 	OtherMapping int64               `json:"other_mapping"` // steps of records that were read before with another mapping
+	Misread      int64               `json:"misread"`       // amounts that were read with a decimal point before their field showed a decimal comma
 	Replaced     int64               `json:"replaced"`      // instances that `--read-again` has judged anew
 	Kept         int64               `json:"kept"`          // instances that it could not
 	Specs        []view.StandingJSON `json:"specs"`         // how the specifications of the mapping stand now
@@ -40,7 +41,7 @@ func ingestToJSON(name string, c ingest.Counts) ingestJSON {
 	out := ingestJSON{
 		Mapping: name, Records: c.Records, Unmatched: c.Unmatched, Bad: c.Bad, Steps: c.Steps, Refused: c.Refused, Waiting: c.Waiting,
 		Effects: map[string]int64{}, Conformance: map[string]int64{}, Deviations: c.Deviations(), Gaps: c.Source.Gaps,
-		OtherMapping: c.OtherMapping, Replaced: c.Replaced, Kept: c.Kept,
+		OtherMapping: c.OtherMapping, Misread: c.Misread, Replaced: c.Replaced, Kept: c.Kept,
 	}
 	for i, effect := range ingest.Effects {
 		out.Effects[effect] = c.Effects[i]
@@ -57,6 +58,13 @@ type tallies []string
 func (t *tallies) add(n int64, words string) {
 	if n > 0 {
 		*t = append(*t, fmt.Sprintf("%d %s", n, words))
+	}
+}
+
+// count is add for a noun, and what became of it.
+func (t *tallies) count(n int64, noun, what string) {
+	if n > 0 {
+		*t = append(*t, strings.TrimSpace(cli.Plural(n, noun)+" "+what))
 	}
 }
 
@@ -90,6 +98,9 @@ func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
 	l.Add("verdicts", cmp.Or(strings.Join(verdicts, ", "), "none"))
 	if s.OtherMapping > 0 {
 		l.Add("mapping", cli.Cell{Text: fmt.Sprintf("has changed: the records of %s count as they were mapped before, see --read-again", cli.Plural(s.OtherMapping, "step")), Style: cli.Warn})
+	}
+	if s.Misread > 0 {
+		l.Add("amounts", cli.Cell{Text: fmt.Sprintf("%d may have been misread: give decimal_mark, and use --read-again", s.Misread), Style: cli.Warn})
 	}
 	if s.Replaced+s.Kept > 0 {
 		var instances tallies

@@ -2700,7 +2700,9 @@ type Reading struct {
 	// With again: the major of the first position that the run has read in this source.
 	From uint64 `protobuf:"varint,7,opt,name=from,proto3" json:"from,omitempty"`
 	// GetVersionResponse.recovered as the run knows it. After a later recovery the step is refused: the steps before it may be lost.
-	Recovered     int64 `protobuf:"varint,8,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	Recovered int64 `protobuf:"varint,8,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	// The event time is the one that the source gave the record, so another copy of the record may have another.
+	SourceTime    bool `protobuf:"varint,9,opt,name=source_time,json=sourceTime,proto3" json:"source_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2789,6 +2791,13 @@ func (x *Reading) GetRecovered() int64 {
 		return x.Recovered
 	}
 	return 0
+}
+
+func (x *Reading) GetSourceTime() bool {
+	if x != nil {
+		return x.SourceTime
+	}
+	return false
 }
 
 // ReadingResult is what Spex has noticed about a step with a Reading.
@@ -3593,7 +3602,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\xe6\x01\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\x87\x02\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -3603,7 +3612,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x13allowed_skew_millis\x18\x05 \x01(\x04R\x11allowedSkewMillis\x12\x14\n" +
 	"\x05again\x18\x06 \x01(\x03R\x05again\x12\x12\n" +
 	"\x04from\x18\a \x01(\x04R\x04from\x12\x1c\n" +
-	"\trecovered\x18\b \x01(\x03R\trecovered\"\xa4\x01\n" +
+	"\trecovered\x18\b \x01(\x03R\trecovered\x12\x1f\n" +
+	"\vsource_time\x18\t \x01(\bR\n" +
+	"sourceTime\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +

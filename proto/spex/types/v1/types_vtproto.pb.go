@@ -573,6 +573,16 @@ func (m *Reading) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.SourceTime {
+		i--
+		if m.SourceTime {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x48
+	}
 	if m.Recovered != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Recovered))
 		i--
@@ -1183,6 +1193,9 @@ func (m *Reading) SizeVT() (n int) {
 	}
 	if m.Recovered != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Recovered))
+	}
+	if m.SourceTime {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2945,6 +2958,26 @@ func (m *Reading) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SourceTime", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.SourceTime = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
