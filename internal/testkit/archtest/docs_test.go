@@ -36,6 +36,7 @@ var limits = map[string]any{
 	"spec.MaxCommandBytes":          spec.MaxCommandBytes,
 	"spec.MaxBatch":                 spec.MaxBatch,
 	"api.MaxAfter":                  api.MaxAfter,
+	"fsm.MaxWatermarks":             fsm.MaxWatermarks,
 	"fsm.MaxSources":                fsm.MaxSources,
 	"fsm.MaxSourceMarks":            fsm.MaxSourceMarks,
 	"spec.MaxSourceBytes":           spec.MaxSourceBytes,

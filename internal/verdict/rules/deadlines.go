@@ -73,7 +73,6 @@ func (c *check) inTime(d *statev1.RuleDeadline) bool {
 	return met
 }
 
-
 // withdraw takes back the findings about a deadline that is over, and about those that it has replaced, if excused accepts them.
 func (c *check) withdraw(d *statev1.RuleDeadline, reason typesv1.UncheckedReason, excused func(*statev1.RuleDeadline) bool) {
 	one := func(d *statev1.RuleDeadline) {

@@ -161,7 +161,6 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	return m
 }
 
-
 // replaced returns the old deadlines with findings that a rebuilt one stands for.
 func (c *Change) replaced(p Past, d *statev1.RuleDeadline) []*statev1.ReplacedDeadline {
 	for _, old := range p.State.GetDeadlines() {

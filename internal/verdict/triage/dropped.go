@@ -11,7 +11,7 @@ import (
 // and those that were read again since as the count: after a split, these may be on different shards.
 func (f Findings) droppedSteps(spec string, req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
 	for _, k := range [...]struct{ kind, text string }{
-		{OutOfOrder, "Ingest has dropped %s that came after later ones: put the records in order, and see 'spex ingest --read-again'."},
+		{OutOfOrder, "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'."},
 		{MaybeErased, "Ingest has dropped %s that may be of erased instances."},
 	} {
 		var all, mended uint64
