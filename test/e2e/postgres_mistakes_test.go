@@ -154,7 +154,9 @@ func TestPostgresStartsAfterARestoreOfSpex(t *testing.T) {
 	d.sql("update orders set status = 'shipped' where id = 1")
 	ingest = d.shell("spex ingest orders.yaml")
 	d.wantHistories("map[1:[unpaid paid shipped] 3:[unpaid]]")
-	if ingest.end(syscall.SIGTERM); strings.Contains(ingest.output(), "gap") {
+	// This run has no gap. The list of deviations still has that of the last one.
+	ingest.end(syscall.SIGTERM)
+	if own, list, _ := strings.Cut(ingest.output(), "with all earlier steps"); strings.Contains(own, "gap") || !strings.Contains(list, "has had 1 gap") {
 		t.Error(ingest.output())
 	}
 }
