@@ -90,7 +90,7 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 			m.onDeleteAt = p.place(key)
 			m.OnDelete, err = p.onDelete(value)
 		case "delay":
-			m.Delay, err = p.delay(value)
+			m.Delay, err = p.duration("delay", value, "write how long a record may take to reach the source, like 30s")
 		case "clock_skew":
 			m.ClockSkew, err = p.clockSkew(value)
 		case "on_bad_record":
@@ -253,14 +253,15 @@ func (p parser) expression(key, name string, n *yaml.Node, want expr.Result) (*e
 // defaultDelay allows for the buffers of loggers and for clocks that differ a little.
 const defaultDelay = 5 * time.Second
 
-func (p parser) delay(n *yaml.Node) (time.Duration, error) {
-	text, err := p.text("delay", n)
+// duration reads a duration as specifications write it. It may also be 0.
+func (p parser) duration(what string, n *yaml.Node, hint string) (time.Duration, error) {
+	text, err := p.text(what, n)
 	if d, bad := time.ParseDuration(text); err != nil || bad == nil && d == 0 {
 		return 0, err
 	}
 	d, err := spec.ParseDuration(text)
 	if err != nil || d < 0 {
-		return 0, p.fail(n, fmt.Sprintf("delay is %.40q, which is no duration", text), "write how long a record may take to reach the source, like 30s")
+		return 0, p.fail(n, fmt.Sprintf("%s is %.40q, which is no duration", what, text), hint)
 	}
 	return d, nil
 }

@@ -1,7 +1,6 @@
 package mapping
 
 import (
-	"fmt"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -20,9 +19,9 @@ func (p parser) clockSkew(n *yaml.Node) (ClockSkew, error) {
 	if err != nil || text == "any" {
 		return ClockSkew{}, err
 	}
-	d, err := time.ParseDuration(text)
-	if err != nil || d < 0 {
-		return ClockSkew{}, p.fail(n, fmt.Sprintf("clock_skew is %.40q", text), "give a duration such as 30s or 2h, or any")
+	d, err := p.duration("clock_skew", n, "give a duration such as 30s or 2h, or any")
+	if err != nil {
+		return ClockSkew{}, err
 	}
 	d = min(d, 100*365*24*time.Hour) + time.Millisecond // the limit itself is in order
 	return ClockSkew{d, d}, nil
