@@ -34,9 +34,9 @@ func (s Source) OfRows() bool {
 	return s.Postgres != nil || s.Kafka != nil && s.Kafka.Envelope == "debezium"
 }
 
-// Open returns the source of the mapping, which has not read anything yet. It sets the name and the fields in o.
+// Open returns the source of the mapping, which has not read anything yet. It sets the name, the fields and the needs in o.
 func (m *Mapping) Open(o source.Options) (source.Source, error) {
-	o.Name, o.Fields = m.Name, m.paths()
+	o.Name, o.Fields, o.Needs = m.Name, m.paths(), m.needs()
 	s, err := m.Source.open(o)
 	if err != nil {
 		return nil, m.sourceAt.wrap(err)

@@ -38,6 +38,8 @@ type Options struct {
 	ReadOnly bool
 	// Fields has the keys of each field of a record that the mapping names.
 	Fields [][]string
+	// Needs has the columns that the mapping reads, if the records are changes of rows.
+	Needs []Need
 	// Getenv reads the variables that hold secrets.
 	Getenv func(name string) string
 	// Stdin is the standard input of the command.

@@ -1,0 +1,13 @@
+package source
+
+// A Need is a column that the mapping reads. A source that knows its tables compares them with the needs.
+type Need struct {
+	// Table is as in e.source.table. If it is "", any one table that has the column will do.
+	Table, Column string
+	// Old is set if the value before an update is read, so that the table's replica identity must have the column.
+	Old bool
+	// Optional is set if the mapping provides for the lack of the value.
+	Optional bool
+	// Place is the line of the mapping, as file:line.
+	Place string
+}
