@@ -1538,7 +1538,10 @@ type Specification struct {
 	Data  []*DataField `protobuf:"bytes,501,rep,name=data,proto3" json:"data,omitempty"`
 	Rules []*Rule      `protobuf:"bytes,502,rep,name=rules,proto3" json:"rules,omitempty"`
 	// Sorted by state. For these states they replace transition_timeout.
-	Timeouts      []*StateTimeout `protobuf:"bytes,503,rep,name=timeouts,proto3" json:"timeouts,omitempty"`
+	Timeouts []*StateTimeout `protobuf:"bytes,503,rep,name=timeouts,proto3" json:"timeouts,omitempty"`
+	// The actions that keep the state. `transitions` ends with a loop for each of them in each of
+	// its states; the server adds those that are missing. With parts, each part has its own.
+	Stays         []*Stay `protobuf:"bytes,504,rep,name=stays,proto3" json:"stays,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1692,6 +1695,68 @@ func (x *Specification) GetTimeouts() []*StateTimeout {
 	return nil
 }
 
+func (x *Specification) GetStays() []*Stay {
+	if x != nil {
+		return x.Stays
+	}
+	return nil
+}
+
+// Stay allows actions that keep the state. Unlike other loops, they neither keep a state from
+// being final nor restart its time. It needs feature level 9.
+type Stay struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Actions []string               `protobuf:"bytes,1,rep,name=actions,proto3" json:"actions,omitempty"`
+	// Empty for every state that the action does not leave.
+	States        []string `protobuf:"bytes,2,rep,name=states,proto3" json:"states,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stay) Reset() {
+	*x = Stay{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stay) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stay) ProtoMessage() {}
+
+func (x *Stay) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stay.ProtoReflect.Descriptor instead.
+func (*Stay) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Stay) GetActions() []string {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+func (x *Stay) GetStates() []string {
+	if x != nil {
+		return x.States
+	}
+	return nil
+}
+
 // DataField declares the type of a field.
 type DataField struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1703,7 +1768,7 @@ type DataField struct {
 
 func (x *DataField) Reset() {
 	*x = DataField{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	mi := &file_spex_types_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1780,7 @@ func (x *DataField) String() string {
 func (*DataField) ProtoMessage() {}
 
 func (x *DataField) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[4]
+	mi := &file_spex_types_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1793,7 @@ func (x *DataField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataField.ProtoReflect.Descriptor instead.
 func (*DataField) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DataField) GetName() string {
@@ -1757,7 +1822,7 @@ type StateTimeout struct {
 
 func (x *StateTimeout) Reset() {
 	*x = StateTimeout{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[5]
+	mi := &file_spex_types_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1834,7 @@ func (x *StateTimeout) String() string {
 func (*StateTimeout) ProtoMessage() {}
 
 func (x *StateTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[5]
+	mi := &file_spex_types_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1847,7 @@ func (x *StateTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateTimeout.ProtoReflect.Descriptor instead.
 func (*StateTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StateTimeout) GetState() string {
@@ -1822,7 +1887,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	mi := &file_spex_types_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +1899,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[6]
+	mi := &file_spex_types_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +1912,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Rule) GetName() string {
@@ -1924,7 +1989,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	mi := &file_spex_types_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1936,7 +2001,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[7]
+	mi := &file_spex_types_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1949,7 +2014,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Instruction) GetOp() string {
@@ -2024,7 +2089,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	mi := &file_spex_types_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2101,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[8]
+	mi := &file_spex_types_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2114,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Finding) GetKind() ReportKind {
@@ -2183,7 +2248,7 @@ type RuleCounts struct {
 
 func (x *RuleCounts) Reset() {
 	*x = RuleCounts{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2260,7 @@ func (x *RuleCounts) String() string {
 func (*RuleCounts) ProtoMessage() {}
 
 func (x *RuleCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[9]
+	mi := &file_spex_types_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2273,7 @@ func (x *RuleCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleCounts.ProtoReflect.Descriptor instead.
 func (*RuleCounts) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RuleCounts) GetPassed() uint64 {
@@ -2267,14 +2332,16 @@ type SpecificationPart struct {
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Transitions []*Transition          `protobuf:"bytes,2,rep,name=transitions,proto3" json:"transitions,omitempty"`
 	// The source of the first transition unless the author chose another state.
-	InitialState  string `protobuf:"bytes,3,opt,name=initial_state,json=initialState,proto3" json:"initial_state,omitempty"`
+	InitialState string `protobuf:"bytes,3,opt,name=initial_state,json=initialState,proto3" json:"initial_state,omitempty"`
+	// As in Specification.
+	Stays         []*Stay `protobuf:"bytes,4,rep,name=stays,proto3" json:"stays,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SpecificationPart) Reset() {
 	*x = SpecificationPart{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2286,7 +2353,7 @@ func (x *SpecificationPart) String() string {
 func (*SpecificationPart) ProtoMessage() {}
 
 func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[10]
+	mi := &file_spex_types_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2299,7 +2366,7 @@ func (x *SpecificationPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationPart.ProtoReflect.Descriptor instead.
 func (*SpecificationPart) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SpecificationPart) GetName() string {
@@ -2321,6 +2388,13 @@ func (x *SpecificationPart) GetInitialState() string {
 		return x.InitialState
 	}
 	return ""
+}
+
+func (x *SpecificationPart) GetStays() []*Stay {
+	if x != nil {
+		return x.Stays
+	}
+	return nil
 }
 
 // Judgement is the verdict about a step, with its reasons.
@@ -2362,7 +2436,7 @@ type Judgement struct {
 
 func (x *Judgement) Reset() {
 	*x = Judgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2448,7 @@ func (x *Judgement) String() string {
 func (*Judgement) ProtoMessage() {}
 
 func (x *Judgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[11]
+	mi := &file_spex_types_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2461,7 @@ func (x *Judgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgement.ProtoReflect.Descriptor instead.
 func (*Judgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Judgement) GetVerdict() Verdict {
@@ -2503,7 +2577,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2515,7 +2589,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[12]
+	mi := &file_spex_types_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2528,7 +2602,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Origin) GetSeq() uint64 {
@@ -2564,7 +2638,7 @@ type Consequences struct {
 
 func (x *Consequences) Reset() {
 	*x = Consequences{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2576,7 +2650,7 @@ func (x *Consequences) String() string {
 func (*Consequences) ProtoMessage() {}
 
 func (x *Consequences) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[13]
+	mi := &file_spex_types_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2589,7 +2663,7 @@ func (x *Consequences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consequences.ProtoReflect.Descriptor instead.
 func (*Consequences) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Consequences) GetCount() uint64 {
@@ -2624,7 +2698,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2710,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[14]
+	mi := &file_spex_types_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2723,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Position) GetSource() string {
@@ -2709,7 +2783,7 @@ type Reading struct {
 
 func (x *Reading) Reset() {
 	*x = Reading{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2795,7 @@ func (x *Reading) String() string {
 func (*Reading) ProtoMessage() {}
 
 func (x *Reading) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[15]
+	mi := &file_spex_types_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2808,7 @@ func (x *Reading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reading.ProtoReflect.Descriptor instead.
 func (*Reading) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Reading) GetFirst() bool {
@@ -2816,7 +2890,7 @@ type ReadingResult struct {
 
 func (x *ReadingResult) Reset() {
 	*x = ReadingResult{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2828,7 +2902,7 @@ func (x *ReadingResult) String() string {
 func (*ReadingResult) ProtoMessage() {}
 
 func (x *ReadingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[16]
+	mi := &file_spex_types_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2841,7 +2915,7 @@ func (x *ReadingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadingResult.ProtoReflect.Descriptor instead.
 func (*ReadingResult) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadingResult) GetOtherMapping() bool {
@@ -2892,7 +2966,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2904,7 +2978,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[17]
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2917,7 +2991,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -2978,7 +3052,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2990,7 +3064,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3003,7 +3077,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -3069,7 +3143,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3081,7 +3155,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3094,7 +3168,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -3167,7 +3241,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3253,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3266,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -3242,7 +3316,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3254,7 +3328,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3267,7 +3341,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -3305,7 +3379,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3391,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3404,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Grant) GetRole() Role {
@@ -3378,7 +3452,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3390,7 +3464,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3403,7 +3477,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -3500,7 +3574,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\tKIND_NONE\x10\x01\x12\f\n" +
 	"\bKIND_ALL\x10\x02\x12\x11\n" +
 	"\rKIND_TERMINAL\x10\x03\x12\r\n" +
-	"\tKIND_LIST\x10\x04\"\xaf\a\n" +
+	"\tKIND_LIST\x10\x04\"\xdb\a\n" +
 	"\rSpecification\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
@@ -3519,7 +3593,11 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\vdescription\x18\xf4\x03 \x01(\tR\vdescription\x12-\n" +
 	"\x04data\x18\xf5\x03 \x03(\v2\x18.spex.types.v1.DataFieldR\x04data\x12*\n" +
 	"\x05rules\x18\xf6\x03 \x03(\v2\x13.spex.types.v1.RuleR\x05rules\x128\n" +
-	"\btimeouts\x18\xf7\x03 \x03(\v2\x1b.spex.types.v1.StateTimeoutR\btimeouts\"L\n" +
+	"\btimeouts\x18\xf7\x03 \x03(\v2\x1b.spex.types.v1.StateTimeoutR\btimeouts\x12*\n" +
+	"\x05stays\x18\xf8\x03 \x03(\v2\x13.spex.types.v1.StayR\x05stays\"8\n" +
+	"\x04Stay\x12\x18\n" +
+	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
+	"\x06states\x18\x02 \x03(\tR\x06states\"L\n" +
 	"\tDataField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\"Y\n" +
@@ -3567,11 +3645,12 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\twithdrawn\x18\x04 \x01(\x04R\twithdrawn\x12\x1c\n" +
 	"\tunchecked\x18\x05 \x01(\x04R\tunchecked\x12J\n" +
 	"\x13last_violation_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x11lastViolationTime\x12J\n" +
-	"\x13last_unchecked_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x11lastUncheckedTime\"\x89\x01\n" +
+	"\x13last_unchecked_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x11lastUncheckedTime\"\xb4\x01\n" +
 	"\x11SpecificationPart\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\vtransitions\x18\x02 \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\x12#\n" +
-	"\rinitial_state\x18\x03 \x01(\tR\finitialState\"\x90\x04\n" +
+	"\rinitial_state\x18\x03 \x01(\tR\finitialState\x12)\n" +
+	"\x05stays\x18\x04 \x03(\v2\x13.spex.types.v1.StayR\x05stays\"\x90\x04\n" +
 	"\tJudgement\x120\n" +
 	"\averdict\x18\x01 \x01(\x0e2\x16.spex.types.v1.VerdictR\averdict\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12 \n" +
@@ -3852,7 +3931,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -3876,28 +3955,29 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*ErrorPolicy)(nil),           // 19: spex.types.v1.ErrorPolicy
 	(*PrunableStates)(nil),        // 20: spex.types.v1.PrunableStates
 	(*Specification)(nil),         // 21: spex.types.v1.Specification
-	(*DataField)(nil),             // 22: spex.types.v1.DataField
-	(*StateTimeout)(nil),          // 23: spex.types.v1.StateTimeout
-	(*Rule)(nil),                  // 24: spex.types.v1.Rule
-	(*Instruction)(nil),           // 25: spex.types.v1.Instruction
-	(*Finding)(nil),               // 26: spex.types.v1.Finding
-	(*RuleCounts)(nil),            // 27: spex.types.v1.RuleCounts
-	(*SpecificationPart)(nil),     // 28: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 29: spex.types.v1.Judgement
-	(*Origin)(nil),                // 30: spex.types.v1.Origin
-	(*Consequences)(nil),          // 31: spex.types.v1.Consequences
-	(*Position)(nil),              // 32: spex.types.v1.Position
-	(*Reading)(nil),               // 33: spex.types.v1.Reading
-	(*ReadingResult)(nil),         // 34: spex.types.v1.ReadingResult
-	(*RunViolation)(nil),          // 35: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 36: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 37: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 38: spex.types.v1.Space
-	(*Memory)(nil),                // 39: spex.types.v1.Memory
-	(*Grant)(nil),                 // 40: spex.types.v1.Grant
-	(*Notifications)(nil),         // 41: spex.types.v1.Notifications
-	(*durationpb.Duration)(nil),   // 42: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
+	(*Stay)(nil),                  // 22: spex.types.v1.Stay
+	(*DataField)(nil),             // 23: spex.types.v1.DataField
+	(*StateTimeout)(nil),          // 24: spex.types.v1.StateTimeout
+	(*Rule)(nil),                  // 25: spex.types.v1.Rule
+	(*Instruction)(nil),           // 26: spex.types.v1.Instruction
+	(*Finding)(nil),               // 27: spex.types.v1.Finding
+	(*RuleCounts)(nil),            // 28: spex.types.v1.RuleCounts
+	(*SpecificationPart)(nil),     // 29: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 30: spex.types.v1.Judgement
+	(*Origin)(nil),                // 31: spex.types.v1.Origin
+	(*Consequences)(nil),          // 32: spex.types.v1.Consequences
+	(*Position)(nil),              // 33: spex.types.v1.Position
+	(*Reading)(nil),               // 34: spex.types.v1.Reading
+	(*ReadingResult)(nil),         // 35: spex.types.v1.ReadingResult
+	(*RunViolation)(nil),          // 36: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 37: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 38: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 39: spex.types.v1.Space
+	(*Memory)(nil),                // 40: spex.types.v1.Memory
+	(*Grant)(nil),                 // 41: spex.types.v1.Grant
+	(*Notifications)(nil),         // 42: spex.types.v1.Notifications
+	(*durationpb.Duration)(nil),   // 43: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -3907,48 +3987,50 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	17, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	18, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	42, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	42, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	43, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	43, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	20, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	19, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	42, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	28, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
-	22, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
-	24, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
-	23, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
-	7,  // 18: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	42, // 19: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
-	25, // 20: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
-	7,  // 21: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
-	2,  // 22: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	42, // 23: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	43, // 24: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
-	8,  // 25: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
-	43, // 26: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	43, // 27: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	18, // 28: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	0,  // 29: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
-	0,  // 30: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	18, // 31: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	18, // 32: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	32, // 33: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	12, // 34: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 35: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	18, // 36: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	13, // 37: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	14, // 38: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	15, // 39: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	16, // 40: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	43, // 41: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	43, // 42: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	43, // 43: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	44, // [44:44] is the sub-list for method output_type
-	44, // [44:44] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	43, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	29, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	23, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
+	25, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
+	24, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
+	22, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
+	7,  // 19: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
+	43, // 20: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	26, // 21: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
+	7,  // 22: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
+	2,  // 23: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
+	43, // 24: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	44, // 25: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	8,  // 26: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
+	44, // 27: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	44, // 28: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	18, // 29: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	22, // 30: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	0,  // 31: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
+	0,  // 32: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
+	18, // 33: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	18, // 34: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	33, // 35: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	12, // 36: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 37: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	18, // 38: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	13, // 39: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	14, // 40: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	15, // 41: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	16, // 42: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	44, // 43: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	44, // 44: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	44, // 45: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -3962,7 +4044,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      18,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
