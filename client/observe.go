@@ -39,6 +39,8 @@ const (
 	EffectOutOfOrder = typesv1.Effect_EFFECT_OUT_OF_ORDER
 	// EffectMaybeErased: a step of spex ingest is dropped, since it may be of an erased instance.
 	EffectMaybeErased = typesv1.Effect_EFFECT_MAYBE_ERASED
+	// EffectMaybeRepeated: a step of spex ingest is dropped, since its row may have had that step already.
+	EffectMaybeRepeated = typesv1.Effect_EFFECT_MAYBE_REPEATED
 )
 
 // WithFromState names the state that the step came from. If the instance is in another, the step is forbidden.

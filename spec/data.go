@@ -26,6 +26,16 @@ const (
 	MaxKeys, MaxTotalsBytes = 1000, 64 << 10
 )
 
+// Limits on what a request says about the rows of a database.
+const (
+	// MaxPastSteps bounds the steps of a past in one request, and again its actions. A longer past comes in parts.
+	MaxPastSteps = 256
+	// MaxOnceKeys bounds the keys of rows that an instance remembers. The oldest make room.
+	MaxOnceKeys = 1000
+	// MaxLinks bounds the links of a request, and of an instance, where the oldest make room.
+	MaxLinks = 100
+)
+
 // CheckData checks the data of a step against its limits. The error is a *FieldError.
 func CheckData(data map[string]string) error {
 	if len(data) > MaxDataFields {

@@ -955,7 +955,15 @@ type TransitionRequest struct {
 	EventClock      bool              `protobuf:"varint,611,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	MinCatalogIndex uint64            `protobuf:"varint,612,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
 	// For spex ingest. It needs position, and feature level 9.
-	Reading       *v1.Reading `protobuf:"bytes,613,opt,name=reading,proto3" json:"reading,omitempty"`
+	Reading *v1.Reading `protobuf:"bytes,613,opt,name=reading,proto3" json:"reading,omitempty"`
+	// The steps that the instance has had. With snapshot or resync, it holds after their effect. Without action and to_state, the request
+	// needs skip_unknown, and is no step. On any other step it must have more and no steps: it then says that the totals of its actions
+	// are not known yet. This field and the next two need position, and feature level 9.
+	Past *v1.Past `protobuf:"bytes,620,opt,name=past,proto3" json:"past,omitempty"`
+	// The step stands for a row, and counts once.
+	Once *v1.Once `protobuf:"bytes,621,opt,name=once,proto3" json:"once,omitempty"`
+	// Up to 100 identifiers of related instances, which the instance adds to its own. Like past, they may come without a step.
+	Links         []string `protobuf:"bytes,622,rep,name=links,proto3" json:"links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1161,6 +1169,27 @@ func (x *TransitionRequest) GetMinCatalogIndex() uint64 {
 func (x *TransitionRequest) GetReading() *v1.Reading {
 	if x != nil {
 		return x.Reading
+	}
+	return nil
+}
+
+func (x *TransitionRequest) GetPast() *v1.Past {
+	if x != nil {
+		return x.Past
+	}
+	return nil
+}
+
+func (x *TransitionRequest) GetOnce() *v1.Once {
+	if x != nil {
+		return x.Once
+	}
+	return nil
+}
+
+func (x *TransitionRequest) GetLinks() []string {
+	if x != nil {
+		return x.Links
 	}
 	return nil
 }
@@ -2431,6 +2460,10 @@ type Instance struct {
 	Positions []*v1.Position `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
 	// When each of the positions was read.
 	PositionTimes []*timestamppb.Timestamp `protobuf:"bytes,602,rep,name=position_times,json=positionTimes,proto3" json:"position_times,omitempty"`
+	// The identifiers of related instances: the newest 100, the oldest first. Lists of instances leave them out.
+	Links []string `protobuf:"bytes,620,rep,name=links,proto3" json:"links,omitempty"`
+	// The instance has had more links than these.
+	MoreLinks     bool `protobuf:"varint,621,opt,name=more_links,json=moreLinks,proto3" json:"more_links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2666,6 +2699,20 @@ func (x *Instance) GetPositionTimes() []*timestamppb.Timestamp {
 		return x.PositionTimes
 	}
 	return nil
+}
+
+func (x *Instance) GetLinks() []string {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+func (x *Instance) GetMoreLinks() bool {
+	if x != nil {
+		return x.MoreLinks
+	}
+	return false
 }
 
 // Expectation is a deadline of a rule whose step has not come.
@@ -6150,7 +6197,7 @@ func (x *Checked) GetExisting() uint64 {
 type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "older_version", "no_steps", "learning", "pending",
-	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased",
+	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased", "maybe_repeated",
 	// "due", "shard", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
@@ -6478,7 +6525,9 @@ type DeviationInfo struct {
 	// Findings that a late step has withdrawn. The field count leaves them out.
 	Withdrawn uint64 `protobuf:"varint,911,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	// The on_error of the newest version does not accept it, whatever its state.
-	Rejected      bool `protobuf:"varint,912,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	Rejected bool `protobuf:"varint,912,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	// For "rule_broken": rows that existed before Spex saw them break the rule, and no step that it has checked.
+	ExistingRows  bool `protobuf:"varint,920,opt,name=existing_rows,json=existingRows,proto3" json:"existing_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6768,6 +6817,13 @@ func (x *DeviationInfo) GetWithdrawn() uint64 {
 func (x *DeviationInfo) GetRejected() bool {
 	if x != nil {
 		return x.Rejected
+	}
+	return false
+}
+
+func (x *DeviationInfo) GetExistingRows() bool {
+	if x != nil {
+		return x.ExistingRows
 	}
 	return false
 }
@@ -10579,7 +10635,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x11min_catalog_index\x18\b \x01(\x04R\x0fminCatalogIndex\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\b\n" +
 	"\x11TransitionRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -10610,7 +10666,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\vevent_clock\x18\xe3\x04 \x01(\bR\n" +
 	"eventClock\x12+\n" +
 	"\x11min_catalog_index\x18\xe4\x04 \x01(\x04R\x0fminCatalogIndex\x121\n" +
-	"\areading\x18\xe5\x04 \x01(\v2\x16.spex.types.v1.ReadingR\areading\x1a7\n" +
+	"\areading\x18\xe5\x04 \x01(\v2\x16.spex.types.v1.ReadingR\areading\x12(\n" +
+	"\x04past\x18\xec\x04 \x01(\v2\x13.spex.types.v1.PastR\x04past\x12(\n" +
+	"\x04once\x18\xed\x04 \x01(\v2\x13.spex.types.v1.OnceR\x04once\x12\x15\n" +
+	"\x05links\x18\xee\x04 \x03(\tR\x05links\x1a7\n" +
 	"\tDataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a7\n" +
@@ -10722,7 +10781,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\x9b\t\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xd2\t\n" +
 	"\bInstance\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -10756,7 +10815,10 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\bexpected\x18\xf7\x03 \x03(\v2\x14.spex.v1.ExpectationR\bexpected\x12\x19\n" +
 	"\aadopted\x18\xd8\x04 \x01(\bR\aadopted\x126\n" +
 	"\tpositions\x18\xd9\x04 \x03(\v2\x17.spex.types.v1.PositionR\tpositions\x12B\n" +
-	"\x0eposition_times\x18\xda\x04 \x03(\v2\x1a.google.protobuf.TimestampR\rpositionTimes\x1a7\n" +
+	"\x0eposition_times\x18\xda\x04 \x03(\v2\x1a.google.protobuf.TimestampR\rpositionTimes\x12\x15\n" +
+	"\x05links\x18\xec\x04 \x03(\tR\x05links\x12\x1e\n" +
+	"\n" +
+	"more_links\x18\xed\x04 \x01(\bR\tmoreLinks\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x01\n" +
@@ -11102,7 +11164,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x04gate\x18\x06 \x01(\tR\x04gate\x12%\n" +
 	"\x0eunchecked_gate\x18\a \x01(\tR\runcheckedGate\x12\x18\n" +
 	"\afailing\x18\b \x01(\rR\afailing\x12'\n" +
-	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\xe1\v\n" +
+	"\x0fnothing_checked\x18\t \x01(\bR\x0enothingChecked\"\x87\f\n" +
 	"\rDeviationInfo\x12\x12\n" +
 	"\x04spec\x18\x01 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x02 \x01(\x04R\vspecVersion\x129\n" +
@@ -11145,7 +11207,8 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\vloss_reason\x18\x8e\a \x01(\x0e2\x19.spex.types.v1.LossReasonR\n" +
 	"lossReason\x12\x1d\n" +
 	"\twithdrawn\x18\x8f\a \x01(\x04R\twithdrawn\x12\x1b\n" +
-	"\brejected\x18\x90\a \x01(\bR\brejected\"\x87\x01\n" +
+	"\brejected\x18\x90\a \x01(\bR\brejected\x12$\n" +
+	"\rexisting_rows\x18\x98\a \x01(\bR\fexistingRows\"\x87\x01\n" +
 	"\tRejection\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
@@ -11711,28 +11774,30 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),        // 128: google.protobuf.Timestamp
 	(*v1.Position)(nil),                  // 129: spex.types.v1.Position
 	(*v1.Reading)(nil),                   // 130: spex.types.v1.Reading
-	(v1.LossReason)(0),                   // 131: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 132: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 133: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 134: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 135: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 136: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 137: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 138: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 139: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 140: spex.types.v1.ErrorDetail
-	(v1.ModelMode)(0),                    // 141: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 142: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 143: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 144: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 145: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 146: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 147: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 148: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 149: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 150: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 151: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 152: spex.types.v1.Notifications
+	(*v1.Past)(nil),                      // 131: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 132: spex.types.v1.Once
+	(v1.LossReason)(0),                   // 133: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 134: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 135: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 136: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 137: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 138: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 139: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 140: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 141: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 142: spex.types.v1.ErrorDetail
+	(v1.ModelMode)(0),                    // 143: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 144: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 145: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 146: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 147: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 148: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 149: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 150: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 151: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 152: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 153: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 154: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
 	119, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
@@ -11744,283 +11809,285 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	129, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
 	122, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
 	130, // 8: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	128, // 9: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	128, // 10: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	128, // 11: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	123, // 12: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	128, // 13: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	128, // 14: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	128, // 15: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	131, // 16: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	132, // 17: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	133, // 18: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	134, // 19: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	124, // 20: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
-	29,  // 21: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
-	14,  // 22: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	135, // 23: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	136, // 24: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	137, // 25: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	138, // 26: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	139, // 27: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
-	13,  // 28: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
-	16,  // 29: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	140, // 30: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
-	18,  // 31: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
-	21,  // 32: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
-	13,  // 33: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
-	11,  // 34: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
-	17,  // 35: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
-	36,  // 36: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
-	23,  // 37: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
-	24,  // 38: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
-	16,  // 39: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	140, // 40: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
-	19,  // 41: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
-	37,  // 42: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
-	25,  // 43: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
-	0,   // 44: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	125, // 45: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	128, // 46: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	128, // 47: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	128, // 48: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	134, // 49: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	128, // 50: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	128, // 51: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
-	28,  // 52: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	129, // 53: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	128, // 54: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
-	128, // 55: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	128, // 56: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	128, // 57: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	132, // 58: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	133, // 59: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	134, // 60: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	135, // 61: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	126, // 62: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	136, // 63: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	138, // 64: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	27,  // 65: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 66: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 67: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 68: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 69: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	27,  // 70: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	29,  // 71: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 72: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 73: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 74: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 75: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 76: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	140, // 77: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	27,  // 78: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	34,  // 79: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 80: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	128, // 81: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	34,  // 82: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	141, // 83: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	142, // 84: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	143, // 85: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	143, // 86: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	143, // 87: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	143, // 88: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 89: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	128, // 90: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	50,  // 91: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	142, // 92: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	45,  // 93: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	141, // 94: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	50,  // 95: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	34,  // 96: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	50,  // 97: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	143, // 98: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	54,  // 99: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	56,  // 100: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	34,  // 101: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	128, // 102: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	128, // 103: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	55,  // 104: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	55,  // 105: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	128, // 106: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	143, // 107: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	143, // 108: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 109: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	58,  // 110: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 111: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	50,  // 112: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	143, // 113: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	58,  // 114: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	50,  // 115: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	143, // 116: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	50,  // 117: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 118: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	143, // 119: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 120: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	128, // 121: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	128, // 122: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	66,  // 123: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	128, // 124: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	128, // 125: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	128, // 126: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	144, // 127: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	128, // 128: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	128, // 129: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	128, // 130: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	127, // 131: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	65,  // 132: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	128, // 133: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	143, // 134: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	132, // 135: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	128, // 136: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	128, // 137: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	145, // 138: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	72,  // 139: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	134, // 140: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	65,  // 141: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	54,  // 142: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	128, // 143: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	128, // 144: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	146, // 145: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	128, // 146: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	67,  // 147: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	131, // 148: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	128, // 149: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	143, // 150: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	128, // 151: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	50,  // 152: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	74,  // 153: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	74,  // 154: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	143, // 155: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	50,  // 156: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	147, // 157: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	128, // 158: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	128, // 159: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	128, // 160: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	143, // 161: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 162: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	79,  // 163: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 164: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	143, // 165: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 166: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	84,  // 167: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	82,  // 168: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	83,  // 169: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	71,  // 170: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 171: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	89,  // 172: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	87,  // 173: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	71,  // 174: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	70,  // 175: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	68,  // 176: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	69,  // 177: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	66,  // 178: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	148, // 179: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	149, // 180: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	88,  // 181: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	128, // 182: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	136, // 183: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	128, // 184: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	144, // 185: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	150, // 186: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	151, // 187: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 188: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	152, // 189: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	92,  // 190: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	91,  // 191: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	93,  // 192: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	93,  // 193: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	95,  // 194: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	96,  // 195: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	144, // 196: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	99,  // 197: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	99,  // 198: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	144, // 199: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	99,  // 200: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 201: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	144, // 202: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	104, // 203: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	104, // 204: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	104, // 205: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	105, // 206: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	96,  // 207: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 208: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	144, // 209: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	118, // 210: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 211: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 212: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 213: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 214: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 215: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 216: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 217: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 218: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 219: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 220: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 221: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 222: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 223: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 224: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 225: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 226: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 227: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 228: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 229: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 230: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 231: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	73,  // 232: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	76,  // 233: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	78,  // 234: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	81,  // 235: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	90,  // 236: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	97,  // 237: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	100, // 238: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	102, // 239: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	106, // 240: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	108, // 241: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	110, // 242: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	112, // 243: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	114, // 244: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	116, // 245: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 246: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 247: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 248: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 249: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 250: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 251: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 252: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 253: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 254: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 255: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 256: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 257: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 258: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 259: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 260: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 261: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 262: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 263: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 264: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 265: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	86,  // 266: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	75,  // 267: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	77,  // 268: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	80,  // 269: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	85,  // 270: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	94,  // 271: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	98,  // 272: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	101, // 273: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	103, // 274: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	107, // 275: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	109, // 276: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	111, // 277: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	113, // 278: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	115, // 279: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	117, // 280: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	246, // [246:281] is the sub-list for method output_type
-	211, // [211:246] is the sub-list for method input_type
-	211, // [211:211] is the sub-list for extension type_name
-	211, // [211:211] is the sub-list for extension extendee
-	0,   // [0:211] is the sub-list for field type_name
+	131, // 9: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	132, // 10: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	128, // 11: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	128, // 12: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	128, // 13: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	123, // 14: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	128, // 15: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	128, // 16: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	128, // 17: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	133, // 18: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	134, // 19: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	135, // 20: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	136, // 21: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	124, // 22: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	29,  // 23: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
+	14,  // 24: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
+	137, // 25: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	138, // 26: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	139, // 27: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	140, // 28: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	141, // 29: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	13,  // 30: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
+	16,  // 31: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
+	142, // 32: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	18,  // 33: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
+	21,  // 34: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
+	13,  // 35: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
+	11,  // 36: spex.v1.Call.init:type_name -> spex.v1.InitInstanceRequest
+	17,  // 37: spex.v1.Call.batch:type_name -> spex.v1.TransitionBatchRequest
+	36,  // 38: spex.v1.Call.delete:type_name -> spex.v1.DeleteInstanceRequest
+	23,  // 39: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
+	24,  // 40: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
+	16,  // 41: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
+	142, // 42: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	19,  // 43: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
+	37,  // 44: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
+	25,  // 45: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
+	0,   // 46: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
+	125, // 47: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	128, // 48: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	128, // 49: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	128, // 50: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	136, // 51: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	128, // 52: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	128, // 53: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	28,  // 54: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
+	129, // 55: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	128, // 56: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	128, // 57: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	128, // 58: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	128, // 59: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	134, // 60: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	135, // 61: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	136, // 62: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	137, // 63: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	126, // 64: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	138, // 65: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	140, // 66: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	27,  // 67: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 68: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 69: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 70: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 71: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	27,  // 72: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	29,  // 73: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 74: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 75: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 76: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 77: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 78: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	142, // 79: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	27,  // 80: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	34,  // 81: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 82: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	128, // 83: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	34,  // 84: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	143, // 85: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	144, // 86: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	145, // 87: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	145, // 88: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	145, // 89: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	145, // 90: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 91: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	128, // 92: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	50,  // 93: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	144, // 94: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	45,  // 95: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	143, // 96: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	50,  // 97: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	34,  // 98: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	50,  // 99: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	145, // 100: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	54,  // 101: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	56,  // 102: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	34,  // 103: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	128, // 104: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	128, // 105: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	55,  // 106: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	55,  // 107: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	128, // 108: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	145, // 109: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	145, // 110: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 111: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	58,  // 112: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 113: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	50,  // 114: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	145, // 115: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	58,  // 116: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	50,  // 117: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	145, // 118: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	50,  // 119: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 120: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	145, // 121: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 122: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	128, // 123: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	128, // 124: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	66,  // 125: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	128, // 126: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	128, // 127: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	128, // 128: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	146, // 129: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	128, // 130: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	128, // 131: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	128, // 132: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	127, // 133: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	65,  // 134: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	128, // 135: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	145, // 136: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	134, // 137: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	128, // 138: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	128, // 139: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	147, // 140: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	72,  // 141: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	136, // 142: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	65,  // 143: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	54,  // 144: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	128, // 145: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	128, // 146: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	148, // 147: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	128, // 148: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	67,  // 149: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	133, // 150: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	128, // 151: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	145, // 152: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	128, // 153: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	50,  // 154: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	74,  // 155: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	74,  // 156: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	145, // 157: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	50,  // 158: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	149, // 159: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	128, // 160: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	128, // 161: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	128, // 162: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	145, // 163: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 164: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	79,  // 165: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	5,   // 166: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	145, // 167: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 168: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	84,  // 169: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	82,  // 170: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	83,  // 171: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	71,  // 172: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 173: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	89,  // 174: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	87,  // 175: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	71,  // 176: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	70,  // 177: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	68,  // 178: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	69,  // 179: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	66,  // 180: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	150, // 181: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	151, // 182: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	88,  // 183: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	128, // 184: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	138, // 185: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	128, // 186: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	146, // 187: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	152, // 188: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	153, // 189: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 190: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	154, // 191: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	92,  // 192: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	91,  // 193: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	93,  // 194: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	93,  // 195: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	95,  // 196: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	96,  // 197: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	146, // 198: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	99,  // 199: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	99,  // 200: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	146, // 201: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	99,  // 202: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 203: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	146, // 204: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	104, // 205: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	104, // 206: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	104, // 207: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	105, // 208: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	96,  // 209: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 210: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	146, // 211: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	118, // 212: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 213: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 214: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 215: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 216: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 217: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 218: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 219: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 220: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 221: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 222: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 223: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 224: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 225: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 226: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 227: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 228: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 229: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 230: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 231: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 232: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 233: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	73,  // 234: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	76,  // 235: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	78,  // 236: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	81,  // 237: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	90,  // 238: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	97,  // 239: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	100, // 240: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	102, // 241: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	106, // 242: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	108, // 243: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	110, // 244: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	112, // 245: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	114, // 246: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	116, // 247: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 248: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 249: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 250: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 251: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 252: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 253: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 254: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 255: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 256: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 257: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 258: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 259: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 260: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 261: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 262: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 263: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 264: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 265: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 266: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 267: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	86,  // 268: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	75,  // 269: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	77,  // 270: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	80,  // 271: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	85,  // 272: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	94,  // 273: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	98,  // 274: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	101, // 275: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	103, // 276: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	107, // 277: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	109, // 278: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	111, // 279: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	113, // 280: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	115, // 281: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	117, // 282: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	248, // [248:283] is the sub-list for method output_type
+	213, // [213:248] is the sub-list for method input_type
+	213, // [213:213] is the sub-list for extension type_name
+	213, // [213:213] is the sub-list for extension extendee
+	0,   // [0:213] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

@@ -2224,6 +2224,9 @@ type Observation struct {
 	// Why the leader has no memory for a new instance; empty if it has. Only the shard knows whether the step begins one.
 	NoMemory      string      `protobuf:"bytes,10,opt,name=no_memory,json=noMemory,proto3" json:"no_memory,omitempty"`
 	Reading       *v1.Reading `protobuf:"bytes,11,opt,name=reading,proto3" json:"reading,omitempty"`
+	Past          *PastPart   `protobuf:"bytes,12,opt,name=past,proto3" json:"past,omitempty"`
+	Once          *v1.Once    `protobuf:"bytes,13,opt,name=once,proto3" json:"once,omitempty"`
+	Links         []string    `protobuf:"bytes,14,rep,name=links,proto3" json:"links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2335,6 +2338,175 @@ func (x *Observation) GetReading() *v1.Reading {
 	return nil
 }
 
+func (x *Observation) GetPast() *PastPart {
+	if x != nil {
+		return x.Past
+	}
+	return nil
+}
+
+func (x *Observation) GetOnce() *v1.Once {
+	if x != nil {
+		return x.Once
+	}
+	return nil
+}
+
+func (x *Observation) GetLinks() []string {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+// PastPart is a spex.types.v1.Past.
+type PastPart struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Actions        []string               `protobuf:"bytes,1,rep,name=actions,proto3" json:"actions,omitempty"`
+	OpeningActions []string               `protobuf:"bytes,2,rep,name=opening_actions,json=openingActions,proto3" json:"opening_actions,omitempty"`
+	Steps          []*PastRow             `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`
+	Continues      bool                   `protobuf:"varint,4,opt,name=continues,proto3" json:"continues,omitempty"`
+	More           bool                   `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *PastPart) Reset() {
+	*x = PastPart{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastPart) ProtoMessage() {}
+
+func (x *PastPart) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastPart.ProtoReflect.Descriptor instead.
+func (*PastPart) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *PastPart) GetActions() []string {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+func (x *PastPart) GetOpeningActions() []string {
+	if x != nil {
+		return x.OpeningActions
+	}
+	return nil
+}
+
+func (x *PastPart) GetSteps() []*PastRow {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *PastPart) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
+}
+
+func (x *PastPart) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+// PastRow is a spex.types.v1.PastStep.
+type PastRow struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Action string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
+	// As rules.Data encodes it.
+	Data string `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	// Unix nanoseconds, 0 means none.
+	EventTime     int64  `protobuf:"varint,3,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	Once          uint64 `protobuf:"fixed64,4,opt,name=once,proto3" json:"once,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastRow) Reset() {
+	*x = PastRow{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastRow) ProtoMessage() {}
+
+func (x *PastRow) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastRow.ProtoReflect.Descriptor instead.
+func (*PastRow) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *PastRow) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *PastRow) GetData() string {
+	if x != nil {
+		return x.Data
+	}
+	return ""
+}
+
+func (x *PastRow) GetEventTime() int64 {
+	if x != nil {
+		return x.EventTime
+	}
+	return 0
+}
+
+func (x *PastRow) GetOnce() uint64 {
+	if x != nil {
+		return x.Once
+	}
+	return 0
+}
+
 // EndHold ends the wait of the held steps of an identifier whose time to wait has
 // expired by the time of the entry.
 type EndHold struct {
@@ -2346,7 +2518,7 @@ type EndHold struct {
 
 func (x *EndHold) Reset() {
 	*x = EndHold{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2358,7 +2530,7 @@ func (x *EndHold) String() string {
 func (*EndHold) ProtoMessage() {}
 
 func (x *EndHold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2371,7 +2543,7 @@ func (x *EndHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHold.ProtoReflect.Descriptor instead.
 func (*EndHold) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EndHold) GetKey() *Key {
@@ -2402,7 +2574,7 @@ type MockInstance struct {
 
 func (x *MockInstance) Reset() {
 	*x = MockInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2586,7 @@ func (x *MockInstance) String() string {
 func (*MockInstance) ProtoMessage() {}
 
 func (x *MockInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2599,7 @@ func (x *MockInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MockInstance.ProtoReflect.Descriptor instead.
 func (*MockInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *MockInstance) GetKey() *Key {
@@ -2498,7 +2670,7 @@ type StepRef struct {
 
 func (x *StepRef) Reset() {
 	*x = StepRef{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2510,7 +2682,7 @@ func (x *StepRef) String() string {
 func (*StepRef) ProtoMessage() {}
 
 func (x *StepRef) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2523,7 +2695,7 @@ func (x *StepRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRef.ProtoReflect.Descriptor instead.
 func (*StepRef) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StepRef) GetKey() *Key {
@@ -2557,7 +2729,7 @@ type RecordVerdict struct {
 
 func (x *RecordVerdict) Reset() {
 	*x = RecordVerdict{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2741,7 @@ func (x *RecordVerdict) String() string {
 func (*RecordVerdict) ProtoMessage() {}
 
 func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2754,7 @@ func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
 func (*RecordVerdict) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RecordVerdict) GetStep() *StepRef {
@@ -2613,7 +2785,7 @@ type FireTimeout struct {
 
 func (x *FireTimeout) Reset() {
 	*x = FireTimeout{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2625,7 +2797,7 @@ func (x *FireTimeout) String() string {
 func (*FireTimeout) ProtoMessage() {}
 
 func (x *FireTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2638,7 +2810,7 @@ func (x *FireTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimeout.ProtoReflect.Descriptor instead.
 func (*FireTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FireTimeout) GetStep() *StepRef {
@@ -2667,7 +2839,7 @@ type PruneInstance struct {
 
 func (x *PruneInstance) Reset() {
 	*x = PruneInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2851,7 @@ func (x *PruneInstance) String() string {
 func (*PruneInstance) ProtoMessage() {}
 
 func (x *PruneInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2864,7 @@ func (x *PruneInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneInstance.ProtoReflect.Descriptor instead.
 func (*PruneInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PruneInstance) GetStep() *StepRef {
@@ -2718,7 +2890,7 @@ type DeleteInstance struct {
 
 func (x *DeleteInstance) Reset() {
 	*x = DeleteInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +2902,7 @@ func (x *DeleteInstance) String() string {
 func (*DeleteInstance) ProtoMessage() {}
 
 func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +2915,7 @@ func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstance.ProtoReflect.Descriptor instead.
 func (*DeleteInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteInstance) GetKey() *Key {
@@ -2793,7 +2965,7 @@ type SpecKey struct {
 
 func (x *SpecKey) Reset() {
 	*x = SpecKey{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2805,7 +2977,7 @@ func (x *SpecKey) String() string {
 func (*SpecKey) ProtoMessage() {}
 
 func (x *SpecKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2818,7 +2990,7 @@ func (x *SpecKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecKey.ProtoReflect.Descriptor instead.
 func (*SpecKey) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SpecKey) GetNamespace() string {
@@ -2856,7 +3028,7 @@ type VersionedTransition struct {
 
 func (x *VersionedTransition) Reset() {
 	*x = VersionedTransition{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2868,7 +3040,7 @@ func (x *VersionedTransition) String() string {
 func (*VersionedTransition) ProtoMessage() {}
 
 func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2881,7 +3053,7 @@ func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedTransition.ProtoReflect.Descriptor instead.
 func (*VersionedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *VersionedTransition) GetTransition() *v1.Transition {
@@ -2923,7 +3095,7 @@ type ModelContent struct {
 
 func (x *ModelContent) Reset() {
 	*x = ModelContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2935,7 +3107,7 @@ func (x *ModelContent) String() string {
 func (*ModelContent) ProtoMessage() {}
 
 func (x *ModelContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2948,7 +3120,7 @@ func (x *ModelContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelContent.ProtoReflect.Descriptor instead.
 func (*ModelContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ModelContent) GetVersion() uint64 {
@@ -3002,7 +3174,7 @@ type SpecificationContent struct {
 
 func (x *SpecificationContent) Reset() {
 	*x = SpecificationContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3014,7 +3186,7 @@ func (x *SpecificationContent) String() string {
 func (*SpecificationContent) ProtoMessage() {}
 
 func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3027,7 +3199,7 @@ func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationContent.ProtoReflect.Descriptor instead.
 func (*SpecificationContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SpecificationContent) GetSpecification() *v1.Specification {
@@ -3073,7 +3245,7 @@ type FrontierTable struct {
 
 func (x *FrontierTable) Reset() {
 	*x = FrontierTable{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3257,7 @@ func (x *FrontierTable) String() string {
 func (*FrontierTable) ProtoMessage() {}
 
 func (x *FrontierTable) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3270,7 @@ func (x *FrontierTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierTable.ProtoReflect.Descriptor instead.
 func (*FrontierTable) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FrontierTable) GetActions() []string {
@@ -3135,7 +3307,7 @@ type FrontierPlace struct {
 
 func (x *FrontierPlace) Reset() {
 	*x = FrontierPlace{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3147,7 +3319,7 @@ func (x *FrontierPlace) String() string {
 func (*FrontierPlace) ProtoMessage() {}
 
 func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3160,7 +3332,7 @@ func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierPlace.ProtoReflect.Descriptor instead.
 func (*FrontierPlace) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FrontierPlace) GetActions() []uint32 {
@@ -3194,7 +3366,7 @@ type InstallSpecification struct {
 
 func (x *InstallSpecification) Reset() {
 	*x = InstallSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3206,7 +3378,7 @@ func (x *InstallSpecification) String() string {
 func (*InstallSpecification) ProtoMessage() {}
 
 func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3219,7 +3391,7 @@ func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSpecification.ProtoReflect.Descriptor instead.
 func (*InstallSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *InstallSpecification) GetSpec() *SpecKey {
@@ -3262,7 +3434,7 @@ type ExtendModel struct {
 
 func (x *ExtendModel) Reset() {
 	*x = ExtendModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3274,7 +3446,7 @@ func (x *ExtendModel) String() string {
 func (*ExtendModel) ProtoMessage() {}
 
 func (x *ExtendModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3287,7 +3459,7 @@ func (x *ExtendModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendModel.ProtoReflect.Descriptor instead.
 func (*ExtendModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExtendModel) GetSpec() *SpecKey {
@@ -3319,7 +3491,7 @@ type SetModelMode struct {
 
 func (x *SetModelMode) Reset() {
 	*x = SetModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3503,7 @@ func (x *SetModelMode) String() string {
 func (*SetModelMode) ProtoMessage() {}
 
 func (x *SetModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3516,7 @@ func (x *SetModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModelMode.ProtoReflect.Descriptor instead.
 func (*SetModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetModelMode) GetSpec() *SpecKey {
@@ -3388,7 +3560,7 @@ type SetRetention struct {
 
 func (x *SetRetention) Reset() {
 	*x = SetRetention{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3400,7 +3572,7 @@ func (x *SetRetention) String() string {
 func (*SetRetention) ProtoMessage() {}
 
 func (x *SetRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3413,7 +3585,7 @@ func (x *SetRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetention.ProtoReflect.Descriptor instead.
 func (*SetRetention) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetRetention) GetReports() uint64 {
@@ -3449,7 +3621,7 @@ type DropSpecification struct {
 
 func (x *DropSpecification) Reset() {
 	*x = DropSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3461,7 +3633,7 @@ func (x *DropSpecification) String() string {
 func (*DropSpecification) ProtoMessage() {}
 
 func (x *DropSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3474,7 +3646,7 @@ func (x *DropSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSpecification.ProtoReflect.Descriptor instead.
 func (*DropSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DropSpecification) GetSpec() *SpecKey {
@@ -3494,7 +3666,7 @@ type AcknowledgeOutbox struct {
 
 func (x *AcknowledgeOutbox) Reset() {
 	*x = AcknowledgeOutbox{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +3678,7 @@ func (x *AcknowledgeOutbox) String() string {
 func (*AcknowledgeOutbox) ProtoMessage() {}
 
 func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +3691,7 @@ func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOutbox.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOutbox) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AcknowledgeOutbox) GetThrough() uint64 {
@@ -3543,7 +3715,7 @@ type OutboxItem struct {
 
 func (x *OutboxItem) Reset() {
 	*x = OutboxItem{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3555,7 +3727,7 @@ func (x *OutboxItem) String() string {
 func (*OutboxItem) ProtoMessage() {}
 
 func (x *OutboxItem) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3568,7 +3740,7 @@ func (x *OutboxItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxItem.ProtoReflect.Descriptor instead.
 func (*OutboxItem) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OutboxItem) GetId() uint64 {
@@ -3613,7 +3785,7 @@ type Deviation struct {
 
 func (x *Deviation) Reset() {
 	*x = Deviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3625,7 +3797,7 @@ func (x *Deviation) String() string {
 func (*Deviation) ProtoMessage() {}
 
 func (x *Deviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3638,7 +3810,7 @@ func (x *Deviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deviation.ProtoReflect.Descriptor instead.
 func (*Deviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Deviation) GetVerdict() v1.Verdict {
@@ -3704,7 +3876,7 @@ type FormCluster struct {
 
 func (x *FormCluster) Reset() {
 	*x = FormCluster{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3716,7 +3888,7 @@ func (x *FormCluster) String() string {
 func (*FormCluster) ProtoMessage() {}
 
 func (x *FormCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3729,7 +3901,7 @@ func (x *FormCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormCluster.ProtoReflect.Descriptor instead.
 func (*FormCluster) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FormCluster) GetClusterId() string {
@@ -3824,7 +3996,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3836,7 +4008,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3849,7 +4021,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Settings) GetReportRetention() uint64 {
@@ -3901,7 +4073,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +4085,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4098,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ChangeSettings) GetReportRetention() uint64 {
@@ -3975,7 +4147,7 @@ type RetireSpecification struct {
 
 func (x *RetireSpecification) Reset() {
 	*x = RetireSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3987,7 +4159,7 @@ func (x *RetireSpecification) String() string {
 func (*RetireSpecification) ProtoMessage() {}
 
 func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4000,7 +4172,7 @@ func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSpecification.ProtoReflect.Descriptor instead.
 func (*RetireSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RetireSpecification) GetSpec() *SpecKey {
@@ -4022,7 +4194,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4034,7 +4206,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4047,7 +4219,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SlotRange) GetFirst() uint32 {
@@ -4087,7 +4259,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4099,7 +4271,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4112,7 +4284,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Node) GetId() string {
@@ -4176,7 +4348,7 @@ type ShardPlacement struct {
 
 func (x *ShardPlacement) Reset() {
 	*x = ShardPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4188,7 +4360,7 @@ func (x *ShardPlacement) String() string {
 func (*ShardPlacement) ProtoMessage() {}
 
 func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4201,7 +4373,7 @@ func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardPlacement.ProtoReflect.Descriptor instead.
 func (*ShardPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ShardPlacement) GetShard() uint32 {
@@ -4234,7 +4406,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4246,7 +4418,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4259,7 +4431,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RegisterNode) GetNode() *Node {
@@ -4278,7 +4450,7 @@ type MarkShardFormed struct {
 
 func (x *MarkShardFormed) Reset() {
 	*x = MarkShardFormed{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4290,7 +4462,7 @@ func (x *MarkShardFormed) String() string {
 func (*MarkShardFormed) ProtoMessage() {}
 
 func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4303,7 +4475,7 @@ func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkShardFormed.ProtoReflect.Descriptor instead.
 func (*MarkShardFormed) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *MarkShardFormed) GetShard() uint32 {
@@ -4324,7 +4496,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4336,7 +4508,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4349,7 +4521,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -4377,7 +4549,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4389,7 +4561,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4402,7 +4574,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ForgetNode) GetNode() string {
@@ -4423,7 +4595,7 @@ type PlaceReplica struct {
 
 func (x *PlaceReplica) Reset() {
 	*x = PlaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4435,7 +4607,7 @@ func (x *PlaceReplica) String() string {
 func (*PlaceReplica) ProtoMessage() {}
 
 func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4448,7 +4620,7 @@ func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplica.ProtoReflect.Descriptor instead.
 func (*PlaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PlaceReplica) GetShard() uint32 {
@@ -4477,7 +4649,7 @@ type UnplaceReplica struct {
 
 func (x *UnplaceReplica) Reset() {
 	*x = UnplaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4489,7 +4661,7 @@ func (x *UnplaceReplica) String() string {
 func (*UnplaceReplica) ProtoMessage() {}
 
 func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4502,7 +4674,7 @@ func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnplaceReplica.ProtoReflect.Descriptor instead.
 func (*UnplaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *UnplaceReplica) GetShard() uint32 {
@@ -4533,7 +4705,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4545,7 +4717,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4558,7 +4730,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetPlacement) GetPaused() bool {
@@ -4594,7 +4766,7 @@ type ApplySpecification struct {
 
 func (x *ApplySpecification) Reset() {
 	*x = ApplySpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4606,7 +4778,7 @@ func (x *ApplySpecification) String() string {
 func (*ApplySpecification) ProtoMessage() {}
 
 func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4619,7 +4791,7 @@ func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecification.ProtoReflect.Descriptor instead.
 func (*ApplySpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ApplySpecification) GetNamespace() string {
@@ -4654,7 +4826,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4666,7 +4838,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4679,7 +4851,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -4704,7 +4876,7 @@ type IntroduceSpecification struct {
 
 func (x *IntroduceSpecification) Reset() {
 	*x = IntroduceSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4716,7 +4888,7 @@ func (x *IntroduceSpecification) String() string {
 func (*IntroduceSpecification) ProtoMessage() {}
 
 func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4729,7 +4901,7 @@ func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceSpecification.ProtoReflect.Descriptor instead.
 func (*IntroduceSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *IntroduceSpecification) GetNamespace() string {
@@ -4768,7 +4940,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4780,7 +4952,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4793,7 +4965,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Introduction) GetSpecification() *v1.Specification {
@@ -4834,7 +5006,7 @@ type DeleteSpecification struct {
 
 func (x *DeleteSpecification) Reset() {
 	*x = DeleteSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4846,7 +5018,7 @@ func (x *DeleteSpecification) String() string {
 func (*DeleteSpecification) ProtoMessage() {}
 
 func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4859,7 +5031,7 @@ func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecification.ProtoReflect.Descriptor instead.
 func (*DeleteSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeleteSpecification) GetNamespace() string {
@@ -4889,7 +5061,7 @@ type ImportModel struct {
 
 func (x *ImportModel) Reset() {
 	*x = ImportModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4901,7 +5073,7 @@ func (x *ImportModel) String() string {
 func (*ImportModel) ProtoMessage() {}
 
 func (x *ImportModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4914,7 +5086,7 @@ func (x *ImportModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModel.ProtoReflect.Descriptor instead.
 func (*ImportModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ImportModel) GetNamespace() string {
@@ -4958,7 +5130,7 @@ type ModelImport struct {
 
 func (x *ModelImport) Reset() {
 	*x = ModelImport{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4970,7 +5142,7 @@ func (x *ModelImport) String() string {
 func (*ModelImport) ProtoMessage() {}
 
 func (x *ModelImport) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4983,7 +5155,7 @@ func (x *ModelImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelImport.ProtoReflect.Descriptor instead.
 func (*ModelImport) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ModelImport) GetTransitions() []*v1.Transition {
@@ -5054,7 +5226,7 @@ type AcceptDeviations struct {
 
 func (x *AcceptDeviations) Reset() {
 	*x = AcceptDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5066,7 +5238,7 @@ func (x *AcceptDeviations) String() string {
 func (*AcceptDeviations) ProtoMessage() {}
 
 func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5079,7 +5251,7 @@ func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviations.ProtoReflect.Descriptor instead.
 func (*AcceptDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *AcceptDeviations) GetSpec() *SpecKey {
@@ -5138,7 +5310,7 @@ type RejectDeviations struct {
 
 func (x *RejectDeviations) Reset() {
 	*x = RejectDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5150,7 +5322,7 @@ func (x *RejectDeviations) String() string {
 func (*RejectDeviations) ProtoMessage() {}
 
 func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5163,7 +5335,7 @@ func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviations.ProtoReflect.Descriptor instead.
 func (*RejectDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RejectDeviations) GetSpec() *SpecKey {
@@ -5205,7 +5377,7 @@ type WithdrawAcceptances struct {
 
 func (x *WithdrawAcceptances) Reset() {
 	*x = WithdrawAcceptances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5217,7 +5389,7 @@ func (x *WithdrawAcceptances) String() string {
 func (*WithdrawAcceptances) ProtoMessage() {}
 
 func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5230,7 +5402,7 @@ func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawAcceptances.ProtoReflect.Descriptor instead.
 func (*WithdrawAcceptances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *WithdrawAcceptances) GetSpec() *SpecKey {
@@ -5258,7 +5430,7 @@ type ChangeModelMode struct {
 
 func (x *ChangeModelMode) Reset() {
 	*x = ChangeModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5270,7 +5442,7 @@ func (x *ChangeModelMode) String() string {
 func (*ChangeModelMode) ProtoMessage() {}
 
 func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5283,7 +5455,7 @@ func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeModelMode.ProtoReflect.Descriptor instead.
 func (*ChangeModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ChangeModelMode) GetSpec() *SpecKey {
@@ -5334,7 +5506,7 @@ type FinishSeal struct {
 
 func (x *FinishSeal) Reset() {
 	*x = FinishSeal{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5346,7 +5518,7 @@ func (x *FinishSeal) String() string {
 func (*FinishSeal) ProtoMessage() {}
 
 func (x *FinishSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +5531,7 @@ func (x *FinishSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSeal.ProtoReflect.Descriptor instead.
 func (*FinishSeal) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FinishSeal) GetSpec() *SpecKey {
@@ -5399,7 +5571,7 @@ type ReportShard struct {
 
 func (x *ReportShard) Reset() {
 	*x = ReportShard{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5411,7 +5583,7 @@ func (x *ReportShard) String() string {
 func (*ReportShard) ProtoMessage() {}
 
 func (x *ReportShard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5424,7 +5596,7 @@ func (x *ReportShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShard.ProtoReflect.Descriptor instead.
 func (*ReportShard) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ReportShard) GetShard() uint32 {
@@ -5474,7 +5646,7 @@ type ModelAcknowledgement struct {
 
 func (x *ModelAcknowledgement) Reset() {
 	*x = ModelAcknowledgement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5486,7 +5658,7 @@ func (x *ModelAcknowledgement) String() string {
 func (*ModelAcknowledgement) ProtoMessage() {}
 
 func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5499,7 +5671,7 @@ func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelAcknowledgement.ProtoReflect.Descriptor instead.
 func (*ModelAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ModelAcknowledgement) GetSpec() *SpecKey {
@@ -5530,7 +5702,7 @@ type JudgeDeviation struct {
 
 func (x *JudgeDeviation) Reset() {
 	*x = JudgeDeviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5542,7 +5714,7 @@ func (x *JudgeDeviation) String() string {
 func (*JudgeDeviation) ProtoMessage() {}
 
 func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5555,7 +5727,7 @@ func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeDeviation.ProtoReflect.Descriptor instead.
 func (*JudgeDeviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *JudgeDeviation) GetSpec() *SpecKey {
@@ -5598,7 +5770,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5610,7 +5782,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5623,7 +5795,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Token) GetId() string {
@@ -5685,7 +5857,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5697,7 +5869,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5710,7 +5882,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *PutToken) GetToken() *Token {
@@ -5729,7 +5901,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5741,7 +5913,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5754,7 +5926,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -5780,7 +5952,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5792,7 +5964,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5805,7 +5977,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Change) GetTime() int64 {
@@ -5879,7 +6051,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5891,7 +6063,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5904,7 +6076,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Restore) GetRevision() uint64 {
@@ -5968,7 +6140,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5980,7 +6152,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5993,7 +6165,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -6023,7 +6195,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6035,7 +6207,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6048,7 +6220,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -6078,7 +6250,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6090,7 +6262,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6103,7 +6275,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -6141,7 +6313,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6153,7 +6325,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6166,7 +6338,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Note) GetName() string {
@@ -6206,7 +6378,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6218,7 +6390,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6231,7 +6403,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -6273,7 +6445,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6285,7 +6457,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6298,7 +6470,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -6325,7 +6497,7 @@ type SetShards struct {
 
 func (x *SetShards) Reset() {
 	*x = SetShards{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6337,7 +6509,7 @@ func (x *SetShards) String() string {
 func (*SetShards) ProtoMessage() {}
 
 func (x *SetShards) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6350,7 +6522,7 @@ func (x *SetShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetShards.ProtoReflect.Descriptor instead.
 func (*SetShards) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SetShards) GetShards() uint32 {
@@ -6382,7 +6554,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6394,7 +6566,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6407,7 +6579,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Split) GetParent() uint32 {
@@ -6629,7 +6801,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04data\x18\xf4\x03 \x01(\tR\x04data\x12 \n" +
 	"\vquiet_until\x18\xf5\x03 \x01(\x03R\n" +
 	"quietUntil\x12=\n" +
-	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\xa8\x04\n" +
+	"\vobservation\x18\xd8\x04 \x01(\v2\x1a.spex.state.v1.ObservationR\vobservation\"\x94\x05\n" +
 	"\vObservation\x123\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +
 	"\n" +
@@ -6644,7 +6816,10 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"eventClock\x12\x1b\n" +
 	"\tno_memory\x18\n" +
 	" \x01(\tR\bnoMemory\x120\n" +
-	"\areading\x18\v \x01(\v2\x16.spex.types.v1.ReadingR\areading\"\x89\x01\n" +
+	"\areading\x18\v \x01(\v2\x16.spex.types.v1.ReadingR\areading\x12+\n" +
+	"\x04past\x18\f \x01(\v2\x17.spex.state.v1.PastPartR\x04past\x12'\n" +
+	"\x04once\x18\r \x01(\v2\x13.spex.types.v1.OnceR\x04once\x12\x14\n" +
+	"\x05links\x18\x0e \x03(\tR\x05links\"\x89\x01\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MODE_SKIP_UNKNOWN\x10\x01\x12\x0e\n" +
@@ -6653,7 +6828,19 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\vMODE_BEGINS\x10\x03\x12\x11\n" +
 	"\rMODE_SNAPSHOT\x10\x04\x12\x0f\n" +
 	"\vMODE_RESYNC\x10\x05\x12\x0f\n" +
-	"\vMODE_FORGET\x10\x06\"/\n" +
+	"\vMODE_FORGET\x10\x06\"\xad\x01\n" +
+	"\bPastPart\x12\x18\n" +
+	"\aactions\x18\x01 \x03(\tR\aactions\x12'\n" +
+	"\x0fopening_actions\x18\x02 \x03(\tR\x0eopeningActions\x12,\n" +
+	"\x05steps\x18\x03 \x03(\v2\x16.spex.state.v1.PastRowR\x05steps\x12\x1c\n" +
+	"\tcontinues\x18\x04 \x01(\bR\tcontinues\x12\x12\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\"h\n" +
+	"\aPastRow\x12\x16\n" +
+	"\x06action\x18\x01 \x01(\tR\x06action\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\tR\x04data\x12\x1d\n" +
+	"\n" +
+	"event_time\x18\x03 \x01(\x03R\teventTime\x12\x12\n" +
+	"\x04once\x18\x04 \x01(\x06R\x04once\"/\n" +
 	"\aEndHold\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\"\xc5\x02\n" +
 	"\fMockInstance\x12$\n" +
@@ -6997,7 +7184,7 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
@@ -7017,223 +7204,229 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(*InitInstance)(nil),           // 15: spex.state.v1.InitInstance
 	(*Step)(nil),                   // 16: spex.state.v1.Step
 	(*Observation)(nil),            // 17: spex.state.v1.Observation
-	(*EndHold)(nil),                // 18: spex.state.v1.EndHold
-	(*MockInstance)(nil),           // 19: spex.state.v1.MockInstance
-	(*StepRef)(nil),                // 20: spex.state.v1.StepRef
-	(*RecordVerdict)(nil),          // 21: spex.state.v1.RecordVerdict
-	(*FireTimeout)(nil),            // 22: spex.state.v1.FireTimeout
-	(*PruneInstance)(nil),          // 23: spex.state.v1.PruneInstance
-	(*DeleteInstance)(nil),         // 24: spex.state.v1.DeleteInstance
-	(*SpecKey)(nil),                // 25: spex.state.v1.SpecKey
-	(*VersionedTransition)(nil),    // 26: spex.state.v1.VersionedTransition
-	(*ModelContent)(nil),           // 27: spex.state.v1.ModelContent
-	(*SpecificationContent)(nil),   // 28: spex.state.v1.SpecificationContent
-	(*FrontierTable)(nil),          // 29: spex.state.v1.FrontierTable
-	(*FrontierPlace)(nil),          // 30: spex.state.v1.FrontierPlace
-	(*InstallSpecification)(nil),   // 31: spex.state.v1.InstallSpecification
-	(*ExtendModel)(nil),            // 32: spex.state.v1.ExtendModel
-	(*SetModelMode)(nil),           // 33: spex.state.v1.SetModelMode
-	(*SetRetention)(nil),           // 34: spex.state.v1.SetRetention
-	(*DropSpecification)(nil),      // 35: spex.state.v1.DropSpecification
-	(*AcknowledgeOutbox)(nil),      // 36: spex.state.v1.AcknowledgeOutbox
-	(*OutboxItem)(nil),             // 37: spex.state.v1.OutboxItem
-	(*Deviation)(nil),              // 38: spex.state.v1.Deviation
-	(*FormCluster)(nil),            // 39: spex.state.v1.FormCluster
-	(*Settings)(nil),               // 40: spex.state.v1.Settings
-	(*ChangeSettings)(nil),         // 41: spex.state.v1.ChangeSettings
-	(*RetireSpecification)(nil),    // 42: spex.state.v1.RetireSpecification
-	(*SlotRange)(nil),              // 43: spex.state.v1.SlotRange
-	(*Node)(nil),                   // 44: spex.state.v1.Node
-	(*ShardPlacement)(nil),         // 45: spex.state.v1.ShardPlacement
-	(*RegisterNode)(nil),           // 46: spex.state.v1.RegisterNode
-	(*MarkShardFormed)(nil),        // 47: spex.state.v1.MarkShardFormed
-	(*SetNodeState)(nil),           // 48: spex.state.v1.SetNodeState
-	(*ForgetNode)(nil),             // 49: spex.state.v1.ForgetNode
-	(*PlaceReplica)(nil),           // 50: spex.state.v1.PlaceReplica
-	(*UnplaceReplica)(nil),         // 51: spex.state.v1.UnplaceReplica
-	(*SetPlacement)(nil),           // 52: spex.state.v1.SetPlacement
-	(*ApplySpecification)(nil),     // 53: spex.state.v1.ApplySpecification
-	(*RaiseFeatureLevel)(nil),      // 54: spex.state.v1.RaiseFeatureLevel
-	(*IntroduceSpecification)(nil), // 55: spex.state.v1.IntroduceSpecification
-	(*Introduction)(nil),           // 56: spex.state.v1.Introduction
-	(*DeleteSpecification)(nil),    // 57: spex.state.v1.DeleteSpecification
-	(*ImportModel)(nil),            // 58: spex.state.v1.ImportModel
-	(*ModelImport)(nil),            // 59: spex.state.v1.ModelImport
-	(*AcceptDeviations)(nil),       // 60: spex.state.v1.AcceptDeviations
-	(*RejectDeviations)(nil),       // 61: spex.state.v1.RejectDeviations
-	(*WithdrawAcceptances)(nil),    // 62: spex.state.v1.WithdrawAcceptances
-	(*ChangeModelMode)(nil),        // 63: spex.state.v1.ChangeModelMode
-	(*FinishSeal)(nil),             // 64: spex.state.v1.FinishSeal
-	(*ReportShard)(nil),            // 65: spex.state.v1.ReportShard
-	(*ModelAcknowledgement)(nil),   // 66: spex.state.v1.ModelAcknowledgement
-	(*JudgeDeviation)(nil),         // 67: spex.state.v1.JudgeDeviation
-	(*Token)(nil),                  // 68: spex.state.v1.Token
-	(*PutToken)(nil),               // 69: spex.state.v1.PutToken
-	(*RevokeToken)(nil),            // 70: spex.state.v1.RevokeToken
-	(*Change)(nil),                 // 71: spex.state.v1.Change
-	(*Restore)(nil),                // 72: spex.state.v1.Restore
-	(*EndRestore)(nil),             // 73: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 74: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 75: spex.state.v1.Backup
-	(*Note)(nil),                   // 76: spex.state.v1.Note
-	(*Erasure)(nil),                // 77: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 78: spex.state.v1.ErasedInstance
-	(*SetShards)(nil),              // 79: spex.state.v1.SetShards
-	(*Split)(nil),                  // 80: spex.state.v1.Split
-	nil,                            // 81: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 82: spex.state.v1.MockInstance.MetaEntry
-	(*v1.Position)(nil),            // 83: spex.types.v1.Position
-	(*v1.Reading)(nil),             // 84: spex.types.v1.Reading
-	(*v1.Judgement)(nil),           // 85: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 86: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 87: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 88: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 89: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 90: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 91: spex.types.v1.Grant
+	(*PastPart)(nil),               // 18: spex.state.v1.PastPart
+	(*PastRow)(nil),                // 19: spex.state.v1.PastRow
+	(*EndHold)(nil),                // 20: spex.state.v1.EndHold
+	(*MockInstance)(nil),           // 21: spex.state.v1.MockInstance
+	(*StepRef)(nil),                // 22: spex.state.v1.StepRef
+	(*RecordVerdict)(nil),          // 23: spex.state.v1.RecordVerdict
+	(*FireTimeout)(nil),            // 24: spex.state.v1.FireTimeout
+	(*PruneInstance)(nil),          // 25: spex.state.v1.PruneInstance
+	(*DeleteInstance)(nil),         // 26: spex.state.v1.DeleteInstance
+	(*SpecKey)(nil),                // 27: spex.state.v1.SpecKey
+	(*VersionedTransition)(nil),    // 28: spex.state.v1.VersionedTransition
+	(*ModelContent)(nil),           // 29: spex.state.v1.ModelContent
+	(*SpecificationContent)(nil),   // 30: spex.state.v1.SpecificationContent
+	(*FrontierTable)(nil),          // 31: spex.state.v1.FrontierTable
+	(*FrontierPlace)(nil),          // 32: spex.state.v1.FrontierPlace
+	(*InstallSpecification)(nil),   // 33: spex.state.v1.InstallSpecification
+	(*ExtendModel)(nil),            // 34: spex.state.v1.ExtendModel
+	(*SetModelMode)(nil),           // 35: spex.state.v1.SetModelMode
+	(*SetRetention)(nil),           // 36: spex.state.v1.SetRetention
+	(*DropSpecification)(nil),      // 37: spex.state.v1.DropSpecification
+	(*AcknowledgeOutbox)(nil),      // 38: spex.state.v1.AcknowledgeOutbox
+	(*OutboxItem)(nil),             // 39: spex.state.v1.OutboxItem
+	(*Deviation)(nil),              // 40: spex.state.v1.Deviation
+	(*FormCluster)(nil),            // 41: spex.state.v1.FormCluster
+	(*Settings)(nil),               // 42: spex.state.v1.Settings
+	(*ChangeSettings)(nil),         // 43: spex.state.v1.ChangeSettings
+	(*RetireSpecification)(nil),    // 44: spex.state.v1.RetireSpecification
+	(*SlotRange)(nil),              // 45: spex.state.v1.SlotRange
+	(*Node)(nil),                   // 46: spex.state.v1.Node
+	(*ShardPlacement)(nil),         // 47: spex.state.v1.ShardPlacement
+	(*RegisterNode)(nil),           // 48: spex.state.v1.RegisterNode
+	(*MarkShardFormed)(nil),        // 49: spex.state.v1.MarkShardFormed
+	(*SetNodeState)(nil),           // 50: spex.state.v1.SetNodeState
+	(*ForgetNode)(nil),             // 51: spex.state.v1.ForgetNode
+	(*PlaceReplica)(nil),           // 52: spex.state.v1.PlaceReplica
+	(*UnplaceReplica)(nil),         // 53: spex.state.v1.UnplaceReplica
+	(*SetPlacement)(nil),           // 54: spex.state.v1.SetPlacement
+	(*ApplySpecification)(nil),     // 55: spex.state.v1.ApplySpecification
+	(*RaiseFeatureLevel)(nil),      // 56: spex.state.v1.RaiseFeatureLevel
+	(*IntroduceSpecification)(nil), // 57: spex.state.v1.IntroduceSpecification
+	(*Introduction)(nil),           // 58: spex.state.v1.Introduction
+	(*DeleteSpecification)(nil),    // 59: spex.state.v1.DeleteSpecification
+	(*ImportModel)(nil),            // 60: spex.state.v1.ImportModel
+	(*ModelImport)(nil),            // 61: spex.state.v1.ModelImport
+	(*AcceptDeviations)(nil),       // 62: spex.state.v1.AcceptDeviations
+	(*RejectDeviations)(nil),       // 63: spex.state.v1.RejectDeviations
+	(*WithdrawAcceptances)(nil),    // 64: spex.state.v1.WithdrawAcceptances
+	(*ChangeModelMode)(nil),        // 65: spex.state.v1.ChangeModelMode
+	(*FinishSeal)(nil),             // 66: spex.state.v1.FinishSeal
+	(*ReportShard)(nil),            // 67: spex.state.v1.ReportShard
+	(*ModelAcknowledgement)(nil),   // 68: spex.state.v1.ModelAcknowledgement
+	(*JudgeDeviation)(nil),         // 69: spex.state.v1.JudgeDeviation
+	(*Token)(nil),                  // 70: spex.state.v1.Token
+	(*PutToken)(nil),               // 71: spex.state.v1.PutToken
+	(*RevokeToken)(nil),            // 72: spex.state.v1.RevokeToken
+	(*Change)(nil),                 // 73: spex.state.v1.Change
+	(*Restore)(nil),                // 74: spex.state.v1.Restore
+	(*EndRestore)(nil),             // 75: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 76: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 77: spex.state.v1.Backup
+	(*Note)(nil),                   // 78: spex.state.v1.Note
+	(*Erasure)(nil),                // 79: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 80: spex.state.v1.ErasedInstance
+	(*SetShards)(nil),              // 81: spex.state.v1.SetShards
+	(*Split)(nil),                  // 82: spex.state.v1.Split
+	nil,                            // 83: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 84: spex.state.v1.MockInstance.MetaEntry
+	(*v1.Position)(nil),            // 85: spex.types.v1.Position
+	(*v1.Reading)(nil),             // 86: spex.types.v1.Reading
+	(*v1.Once)(nil),                // 87: spex.types.v1.Once
+	(*v1.Judgement)(nil),           // 88: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 89: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 90: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 91: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 92: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 93: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 94: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
 	11,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
 	12,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	74,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	77,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	76,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	79,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
 	15,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
 	16,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	21,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	24,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	31,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	32,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	33,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	36,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	19,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	22,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	23,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	34,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	35,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	18,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	72,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	23,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	26,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	33,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	34,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	35,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	38,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	21,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	24,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	25,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	36,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	37,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	20,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	74,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
 	9,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	80,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
-	39,  // 22: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	46,  // 23: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	47,  // 24: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	53,  // 25: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	57,  // 26: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	58,  // 27: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	63,  // 28: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	65,  // 29: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	67,  // 30: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	60,  // 31: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	61,  // 32: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	62,  // 33: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	41,  // 34: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	42,  // 35: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	48,  // 36: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	49,  // 37: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	50,  // 38: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	51,  // 39: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	52,  // 40: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	54,  // 41: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	55,  // 42: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	64,  // 43: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	69,  // 44: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	70,  // 45: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	72,  // 46: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	73,  // 47: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	75,  // 48: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	76,  // 49: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	79,  // 50: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
-	80,  // 51: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
-	80,  // 52: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
-	25,  // 53: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	82,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
+	41,  // 22: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	48,  // 23: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	49,  // 24: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	55,  // 25: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	59,  // 26: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	60,  // 27: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	65,  // 28: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	67,  // 29: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	69,  // 30: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	62,  // 31: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	63,  // 32: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	64,  // 33: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	43,  // 34: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	44,  // 35: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	50,  // 36: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	51,  // 37: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	52,  // 38: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	53,  // 39: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	54,  // 40: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	56,  // 41: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	57,  // 42: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	66,  // 43: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	71,  // 44: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	72,  // 45: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	74,  // 46: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	75,  // 47: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	77,  // 48: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	78,  // 49: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	81,  // 50: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	82,  // 51: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	82,  // 52: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	27,  // 53: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
 	7,   // 54: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
 	5,   // 55: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
 	6,   // 56: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
 	6,   // 57: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
 	8,   // 58: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
-	25,  // 59: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	27,  // 59: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
 	10,  // 60: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
 	14,  // 61: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	81,  // 62: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	83,  // 62: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
 	14,  // 63: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
 	17,  // 64: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
 	2,   // 65: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	83,  // 66: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	83,  // 67: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	84,  // 68: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
-	14,  // 69: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	14,  // 70: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	82,  // 71: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	14,  // 72: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	20,  // 73: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	85,  // 74: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	20,  // 75: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	20,  // 76: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	14,  // 77: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	86,  // 78: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	26,  // 79: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	86,  // 80: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	87,  // 81: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	27,  // 82: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	29,  // 83: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	30,  // 84: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	25,  // 85: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 86: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	88,  // 87: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	25,  // 88: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 89: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	25,  // 90: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	88,  // 91: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	25,  // 92: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	25,  // 93: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	86,  // 94: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	38,  // 95: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	89,  // 96: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	20,  // 97: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	44,  // 98: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	45,  // 99: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	43,  // 100: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	40,  // 101: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	25,  // 102: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	44,  // 103: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 104: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	13,  // 105: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	13,  // 106: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	87,  // 107: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	86,  // 108: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	86,  // 109: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	13,  // 110: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	86,  // 111: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	86,  // 112: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	86,  // 113: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	25,  // 114: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	86,  // 115: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	25,  // 116: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	86,  // 117: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	25,  // 118: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	25,  // 119: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	88,  // 120: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	25,  // 121: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 122: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	37,  // 123: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	66,  // 124: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	25,  // 125: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	25,  // 126: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	25,  // 127: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	86,  // 128: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	90,  // 129: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	91,  // 130: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	68,  // 131: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 132: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	40,  // 133: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	13,  // 134: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	78,  // 135: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	136, // [136:136] is the sub-list for method output_type
-	136, // [136:136] is the sub-list for method input_type
-	136, // [136:136] is the sub-list for extension type_name
-	136, // [136:136] is the sub-list for extension extendee
-	0,   // [0:136] is the sub-list for field type_name
+	85,  // 66: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	85,  // 67: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	86,  // 68: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	18,  // 69: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
+	87,  // 70: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
+	19,  // 71: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
+	14,  // 72: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	14,  // 73: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	84,  // 74: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	14,  // 75: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	22,  // 76: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	88,  // 77: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	22,  // 78: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	22,  // 79: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	14,  // 80: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	89,  // 81: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	28,  // 82: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	89,  // 83: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	90,  // 84: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	29,  // 85: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	31,  // 86: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	32,  // 87: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	27,  // 88: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 89: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	91,  // 90: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	27,  // 91: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 92: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	27,  // 93: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	91,  // 94: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	27,  // 95: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	27,  // 96: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	89,  // 97: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	40,  // 98: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	92,  // 99: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	22,  // 100: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	46,  // 101: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	47,  // 102: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	45,  // 103: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	42,  // 104: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	27,  // 105: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	46,  // 106: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 107: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	13,  // 108: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	13,  // 109: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	90,  // 110: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	89,  // 111: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	89,  // 112: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	13,  // 113: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	89,  // 114: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	89,  // 115: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	89,  // 116: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	27,  // 117: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	89,  // 118: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	27,  // 119: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	89,  // 120: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	27,  // 121: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	27,  // 122: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	91,  // 123: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	27,  // 124: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	13,  // 125: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	39,  // 126: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	68,  // 127: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	27,  // 128: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	27,  // 129: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	27,  // 130: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	89,  // 131: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	93,  // 132: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	94,  // 133: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	70,  // 134: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 135: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	42,  // 136: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	13,  // 137: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	80,  // 138: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	139, // [139:139] is the sub-list for method output_type
+	139, // [139:139] is the sub-list for method input_type
+	139, // [139:139] is the sub-list for extension type_name
+	139, // [139:139] is the sub-list for extension extendee
+	0,   // [0:139] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -7302,15 +7495,15 @@ func file_spex_state_v1_command_proto_init() {
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[38].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[49].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[40].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[51].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   80,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1938,6 +1938,7 @@ type InstanceRecord struct {
 	Earlier       []*EarlierVersion `protobuf:"bytes,520,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	Adopted       bool              `protobuf:"varint,600,opt,name=adopted,proto3" json:"adopted,omitempty"`
 	Positions     []*PositionRecord `protobuf:"bytes,601,rep,name=positions,proto3" json:"positions,omitempty"`
+	Rows          *RowsRecord       `protobuf:"bytes,620,opt,name=rows,proto3" json:"rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2168,6 +2169,136 @@ func (x *InstanceRecord) GetPositions() []*PositionRecord {
 	return nil
 }
 
+func (x *InstanceRecord) GetRows() *RowsRecord {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+// RowsRecord is what an instance remembers about the rows of a database. Its lists of actions are sorted.
+type RowsRecord struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The keys of spex.types.v1.Once, the oldest first, and whether older ones had to make room.
+	Keys     []uint64 `protobuf:"fixed64,1,rep,packed,name=keys,proto3" json:"keys,omitempty"`
+	MoreKeys bool     `protobuf:"varint,2,opt,name=more_keys,json=moreKeys,proto3" json:"more_keys,omitempty"`
+	// The instance was resynchronised. Then, as after an adoption, it has all keys only for the actions in whole.
+	Gap   bool     `protobuf:"varint,3,opt,name=gap,proto3" json:"gap,omitempty"`
+	Whole []string `protobuf:"bytes,4,rep,name=whole,proto3" json:"whole,omitempty"`
+	// The actions of each past that has begun and not ended.
+	Unfinished []string `protobuf:"bytes,5,rep,name=unfinished,proto3" json:"unfinished,omitempty"`
+	// A further part of a past may come, for these actions.
+	Open        bool     `protobuf:"varint,6,opt,name=open,proto3" json:"open,omitempty"`
+	OpenActions []string `protobuf:"bytes,7,rep,name=open_actions,json=openActions,proto3" json:"open_actions,omitempty"`
+	// The actions of which the history may not have the true steps. An adopted instance needs no such list.
+	Unrecorded []string `protobuf:"bytes,8,rep,name=unrecorded,proto3" json:"unrecorded,omitempty"`
+	// The oldest first, and whether older ones had to make room.
+	Links         []string `protobuf:"bytes,9,rep,name=links,proto3" json:"links,omitempty"`
+	MoreLinks     bool     `protobuf:"varint,10,opt,name=more_links,json=moreLinks,proto3" json:"more_links,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RowsRecord) Reset() {
+	*x = RowsRecord{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RowsRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RowsRecord) ProtoMessage() {}
+
+func (x *RowsRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RowsRecord.ProtoReflect.Descriptor instead.
+func (*RowsRecord) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RowsRecord) GetKeys() []uint64 {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *RowsRecord) GetMoreKeys() bool {
+	if x != nil {
+		return x.MoreKeys
+	}
+	return false
+}
+
+func (x *RowsRecord) GetGap() bool {
+	if x != nil {
+		return x.Gap
+	}
+	return false
+}
+
+func (x *RowsRecord) GetWhole() []string {
+	if x != nil {
+		return x.Whole
+	}
+	return nil
+}
+
+func (x *RowsRecord) GetUnfinished() []string {
+	if x != nil {
+		return x.Unfinished
+	}
+	return nil
+}
+
+func (x *RowsRecord) GetOpen() bool {
+	if x != nil {
+		return x.Open
+	}
+	return false
+}
+
+func (x *RowsRecord) GetOpenActions() []string {
+	if x != nil {
+		return x.OpenActions
+	}
+	return nil
+}
+
+func (x *RowsRecord) GetUnrecorded() []string {
+	if x != nil {
+		return x.Unrecorded
+	}
+	return nil
+}
+
+func (x *RowsRecord) GetLinks() []string {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+func (x *RowsRecord) GetMoreLinks() bool {
+	if x != nil {
+		return x.MoreLinks
+	}
+	return false
+}
+
 // PositionRecord is the last position of a source, and when it was read, in unix nanoseconds.
 type PositionRecord struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -2184,7 +2315,7 @@ type PositionRecord struct {
 
 func (x *PositionRecord) Reset() {
 	*x = PositionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2327,7 @@ func (x *PositionRecord) String() string {
 func (*PositionRecord) ProtoMessage() {}
 
 func (x *PositionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2340,7 @@ func (x *PositionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionRecord.ProtoReflect.Descriptor instead.
 func (*PositionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PositionRecord) GetPosition() *v1.Position {
@@ -2271,7 +2402,7 @@ type ReadRecord struct {
 
 func (x *ReadRecord) Reset() {
 	*x = ReadRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2283,7 +2414,7 @@ func (x *ReadRecord) String() string {
 func (*ReadRecord) ProtoMessage() {}
 
 func (x *ReadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2296,7 +2427,7 @@ func (x *ReadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecord.ProtoReflect.Descriptor instead.
 func (*ReadRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReadRecord) GetMapping() uint32 {
@@ -2376,7 +2507,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2519,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2532,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SourceRecord) GetNamespace() string {
@@ -2441,7 +2572,7 @@ type EarlierVersion struct {
 
 func (x *EarlierVersion) Reset() {
 	*x = EarlierVersion{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2584,7 @@ func (x *EarlierVersion) String() string {
 func (*EarlierVersion) ProtoMessage() {}
 
 func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2597,7 @@ func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierVersion.ProtoReflect.Descriptor instead.
 func (*EarlierVersion) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EarlierVersion) GetVersion() uint64 {
@@ -2523,14 +2654,16 @@ type RuleState struct {
 	// The instance has an event clock, and a log has said that it was quiet until its end.
 	LogEnded bool `protobuf:"varint,40,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
 	// When the transition timeout passes, if the last step happened well before it was stored.
-	IdleDue       int64 `protobuf:"varint,41,opt,name=idle_due,json=idleDue,proto3" json:"idle_due,omitempty"`
+	IdleDue int64 `protobuf:"varint,41,opt,name=idle_due,json=idleDue,proto3" json:"idle_due,omitempty"`
+	// Unset unless totals are partly unknown, or a past is open.
+	Partial       *PartialTotals `protobuf:"bytes,42,opt,name=partial,proto3" json:"partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RuleState) Reset() {
 	*x = RuleState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2542,7 +2675,7 @@ func (x *RuleState) String() string {
 func (*RuleState) ProtoMessage() {}
 
 func (x *RuleState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2555,7 +2688,7 @@ func (x *RuleState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleState.ProtoReflect.Descriptor instead.
 func (*RuleState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RuleState) GetTotals() []byte {
@@ -2628,6 +2761,156 @@ func (x *RuleState) GetIdleDue() int64 {
 	return 0
 }
 
+func (x *RuleState) GetPartial() *PartialTotals {
+	if x != nil {
+		return x.Partial
+	}
+	return nil
+}
+
+// PartialTotals says which totals are unknown although their rule goes on counting, and keeps what an open past needs.
+type PartialTotals struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Sorted by action.
+	Actions []*ActionTotals `protobuf:"bytes,1,rep,name=actions,proto3" json:"actions,omitempty"`
+	// The steps of the open past that are checked at its end, and whether they were too many to keep.
+	Steps   []*PastRow `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"`
+	TooMany bool       `protobuf:"varint,3,opt,name=too_many,json=tooMany,proto3" json:"too_many,omitempty"`
+	// The event times of the last steps in the totals that the open past fills, as package rules encodes them.
+	Times         []byte `protobuf:"bytes,4,opt,name=times,proto3" json:"times,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartialTotals) Reset() {
+	*x = PartialTotals{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartialTotals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartialTotals) ProtoMessage() {}
+
+func (x *PartialTotals) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartialTotals.ProtoReflect.Descriptor instead.
+func (*PartialTotals) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *PartialTotals) GetActions() []*ActionTotals {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+func (x *PartialTotals) GetSteps() []*PastRow {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *PartialTotals) GetTooMany() bool {
+	if x != nil {
+		return x.TooMany
+	}
+	return false
+}
+
+func (x *PartialTotals) GetTimes() []byte {
+	if x != nil {
+		return x.Times
+	}
+	return nil
+}
+
+// ActionTotals is the part of PartialTotals about one action.
+type ActionTotals struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Action string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
+	// The rules whose totals of the action are unknown, and those of them that the open past fills.
+	Unknown uint64 `protobuf:"varint,2,opt,name=unknown,proto3" json:"unknown,omitempty"`
+	Filling uint64 `protobuf:"varint,3,opt,name=filling,proto3" json:"filling,omitempty"`
+	// The open past has all steps of the action, and not opening values.
+	Whole         bool `protobuf:"varint,4,opt,name=whole,proto3" json:"whole,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActionTotals) Reset() {
+	*x = ActionTotals{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActionTotals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActionTotals) ProtoMessage() {}
+
+func (x *ActionTotals) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActionTotals.ProtoReflect.Descriptor instead.
+func (*ActionTotals) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ActionTotals) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *ActionTotals) GetUnknown() uint64 {
+	if x != nil {
+		return x.Unknown
+	}
+	return 0
+}
+
+func (x *ActionTotals) GetFilling() uint64 {
+	if x != nil {
+		return x.Filling
+	}
+	return 0
+}
+
+func (x *ActionTotals) GetWhole() bool {
+	if x != nil {
+		return x.Whole
+	}
+	return false
+}
+
 // RuleDeadline is a deadline whose step has not come. Times are unix nanoseconds.
 type RuleDeadline struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2657,7 +2940,7 @@ type RuleDeadline struct {
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2952,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2965,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -2782,7 +3065,7 @@ type ReplacedDeadline struct {
 
 func (x *ReplacedDeadline) Reset() {
 	*x = ReplacedDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +3077,7 @@ func (x *ReplacedDeadline) String() string {
 func (*ReplacedDeadline) ProtoMessage() {}
 
 func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +3090,7 @@ func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplacedDeadline.ProtoReflect.Descriptor instead.
 func (*ReplacedDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReplacedDeadline) GetReportedBy() uint64 {
@@ -2855,7 +3138,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +3150,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +3163,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -2946,7 +3229,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3241,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3254,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -3057,7 +3340,7 @@ type StepRecord struct {
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3352,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3365,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -3164,7 +3447,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3176,7 +3459,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3189,7 +3472,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -3221,7 +3504,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3233,7 +3516,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3246,7 +3529,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -3342,7 +3625,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3354,7 +3637,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3367,7 +3650,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -3398,7 +3681,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3410,7 +3693,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3423,7 +3706,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -3500,7 +3783,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3512,7 +3795,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3525,7 +3808,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -3554,7 +3837,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3566,7 +3849,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3579,7 +3862,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -3642,7 +3925,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +3937,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +3950,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -3827,7 +4110,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3839,7 +4122,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3852,7 +4135,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -3921,7 +4204,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3933,7 +4216,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3946,7 +4229,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -4064,7 +4347,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4076,7 +4359,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4089,7 +4372,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -4167,7 +4450,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4179,7 +4462,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4192,7 +4475,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -4290,7 +4573,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4302,7 +4585,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4315,7 +4598,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -4344,7 +4627,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4639,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4369,7 +4652,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -4398,7 +4681,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4410,7 +4693,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4423,7 +4706,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -4452,7 +4735,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4464,7 +4747,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4477,7 +4760,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -4679,7 +4962,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"incomplete\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xad\b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xdd\b\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -4713,7 +4996,26 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05rules\x18\xf4\x03 \x01(\v2\x18.spex.state.v1.RuleStateR\x05rules\x128\n" +
 	"\aearlier\x18\x88\x04 \x03(\v2\x1d.spex.state.v1.EarlierVersionR\aearlier\x12\x19\n" +
 	"\aadopted\x18\xd8\x04 \x01(\bR\aadopted\x12<\n" +
-	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\"\xbb\x01\n" +
+	"\tpositions\x18\xd9\x04 \x03(\v2\x1d.spex.state.v1.PositionRecordR\tpositions\x12.\n" +
+	"\x04rows\x18\xec\x04 \x01(\v2\x19.spex.state.v1.RowsRecordR\x04rows\"\x91\x02\n" +
+	"\n" +
+	"RowsRecord\x12\x12\n" +
+	"\x04keys\x18\x01 \x03(\x06R\x04keys\x12\x1b\n" +
+	"\tmore_keys\x18\x02 \x01(\bR\bmoreKeys\x12\x10\n" +
+	"\x03gap\x18\x03 \x01(\bR\x03gap\x12\x14\n" +
+	"\x05whole\x18\x04 \x03(\tR\x05whole\x12\x1e\n" +
+	"\n" +
+	"unfinished\x18\x05 \x03(\tR\n" +
+	"unfinished\x12\x12\n" +
+	"\x04open\x18\x06 \x01(\bR\x04open\x12!\n" +
+	"\fopen_actions\x18\a \x03(\tR\vopenActions\x12\x1e\n" +
+	"\n" +
+	"unrecorded\x18\b \x03(\tR\n" +
+	"unrecorded\x12\x14\n" +
+	"\x05links\x18\t \x03(\tR\x05links\x12\x1d\n" +
+	"\n" +
+	"more_links\x18\n" +
+	" \x01(\bR\tmoreLinks\"\xbb\x01\n" +
 	"\x0ePositionRecord\x123\n" +
 	"\bposition\x18\x01 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x12\n" +
@@ -4743,7 +5045,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12H\n" +
 	"\x0erun_violations\x18\x03 \x03(\v2!.spex.state.v1.RunViolationRecordR\rrunViolations\x127\n" +
 	"\tspecified\x18\x04 \x03(\v2\x19.spex.types.v1.TransitionR\tspecified\x12=\n" +
-	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xb5\x02\n" +
+	"\ferror_policy\x18\x05 \x01(\v2\x1a.spex.types.v1.ErrorPolicyR\verrorPolicy\"\xed\x02\n" +
 	"\tRuleState\x12\x16\n" +
 	"\x06totals\x18\x01 \x01(\fR\x06totals\x129\n" +
 	"\tdeadlines\x18\x02 \x03(\v2\x1b.spex.state.v1.RuleDeadlineR\tdeadlines\x12\x1e\n" +
@@ -4757,7 +5059,18 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vevent_clock\x18\b \x01(\bR\n" +
 	"eventClock\x12\x1b\n" +
 	"\tlog_ended\x18( \x01(\bR\blogEnded\x12\x19\n" +
-	"\bidle_due\x18) \x01(\x03R\aidleDue\"\xd9\x02\n" +
+	"\bidle_due\x18) \x01(\x03R\aidleDue\x126\n" +
+	"\apartial\x18* \x01(\v2\x1c.spex.state.v1.PartialTotalsR\apartial\"\xa5\x01\n" +
+	"\rPartialTotals\x125\n" +
+	"\aactions\x18\x01 \x03(\v2\x1b.spex.state.v1.ActionTotalsR\aactions\x12,\n" +
+	"\x05steps\x18\x02 \x03(\v2\x16.spex.state.v1.PastRowR\x05steps\x12\x19\n" +
+	"\btoo_many\x18\x03 \x01(\bR\atooMany\x12\x14\n" +
+	"\x05times\x18\x04 \x01(\fR\x05times\"p\n" +
+	"\fActionTotals\x12\x16\n" +
+	"\x06action\x18\x01 \x01(\tR\x06action\x12\x18\n" +
+	"\aunknown\x18\x02 \x01(\x04R\aunknown\x12\x18\n" +
+	"\afilling\x18\x03 \x01(\x04R\afilling\x12\x14\n" +
+	"\x05whole\x18\x04 \x01(\bR\x05whole\"\xd9\x02\n" +
 	"\fRuleDeadline\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\x11R\x04rule\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x10\n" +
@@ -4960,7 +5273,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),        // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),              // 1: spex.state.v1.Record
@@ -4976,70 +5289,74 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*Tally)(nil),               // 11: spex.state.v1.Tally
 	(*MetaEntry)(nil),           // 12: spex.state.v1.MetaEntry
 	(*InstanceRecord)(nil),      // 13: spex.state.v1.InstanceRecord
-	(*PositionRecord)(nil),      // 14: spex.state.v1.PositionRecord
-	(*ReadRecord)(nil),          // 15: spex.state.v1.ReadRecord
-	(*SourceRecord)(nil),        // 16: spex.state.v1.SourceRecord
-	(*EarlierVersion)(nil),      // 17: spex.state.v1.EarlierVersion
-	(*RuleState)(nil),           // 18: spex.state.v1.RuleState
-	(*RuleDeadline)(nil),        // 19: spex.state.v1.RuleDeadline
-	(*ReplacedDeadline)(nil),    // 20: spex.state.v1.ReplacedDeadline
-	(*LostStepRecord)(nil),      // 21: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),  // 22: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),          // 23: spex.state.v1.StepRecord
-	(*HistoryRecord)(nil),       // 24: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),          // 25: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),        // 26: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),      // 27: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),          // 28: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),      // 29: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),        // 30: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),   // 31: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),  // 32: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),        // 33: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),          // 34: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),     // 35: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),     // 36: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),      // 37: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),      // 38: spex.state.v1.ErasedRequests
-	(*OutboxItem)(nil),          // 39: spex.state.v1.OutboxItem
-	(*Node)(nil),                // 40: spex.state.v1.Node
-	(*ShardPlacement)(nil),      // 41: spex.state.v1.ShardPlacement
-	(*Token)(nil),               // 42: spex.state.v1.Token
-	(*Change)(nil),              // 43: spex.state.v1.Change
-	(*Note)(nil),                // 44: spex.state.v1.Note
-	(*Decision)(nil),            // 45: spex.state.v1.Decision
-	(*Watermark)(nil),           // 46: spex.state.v1.Watermark
-	(*SpecKey)(nil),             // 47: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 48: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 49: spex.types.v1.Transition
-	(*Restore)(nil),             // 50: spex.state.v1.Restore
-	(*Split)(nil),               // 51: spex.state.v1.Split
-	(*SlotRange)(nil),           // 52: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 53: spex.state.v1.Settings
-	(*Backup)(nil),              // 54: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 55: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 56: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 57: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 58: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 59: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 60: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 61: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 62: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 63: spex.types.v1.Consequences
-	(*Key)(nil),                 // 64: spex.state.v1.Key
-	(*v1.Position)(nil),         // 65: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 66: spex.types.v1.ErrorPolicy
-	(v1.LossReason)(0),          // 67: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 68: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 69: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 70: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 71: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 72: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 73: spex.types.v1.Effect
-	(*Step)(nil),                // 74: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 75: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 76: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 77: spex.state.v1.Erasure
+	(*RowsRecord)(nil),          // 14: spex.state.v1.RowsRecord
+	(*PositionRecord)(nil),      // 15: spex.state.v1.PositionRecord
+	(*ReadRecord)(nil),          // 16: spex.state.v1.ReadRecord
+	(*SourceRecord)(nil),        // 17: spex.state.v1.SourceRecord
+	(*EarlierVersion)(nil),      // 18: spex.state.v1.EarlierVersion
+	(*RuleState)(nil),           // 19: spex.state.v1.RuleState
+	(*PartialTotals)(nil),       // 20: spex.state.v1.PartialTotals
+	(*ActionTotals)(nil),        // 21: spex.state.v1.ActionTotals
+	(*RuleDeadline)(nil),        // 22: spex.state.v1.RuleDeadline
+	(*ReplacedDeadline)(nil),    // 23: spex.state.v1.ReplacedDeadline
+	(*LostStepRecord)(nil),      // 24: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),  // 25: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),          // 26: spex.state.v1.StepRecord
+	(*HistoryRecord)(nil),       // 27: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),          // 28: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),        // 29: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),      // 30: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),          // 31: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),      // 32: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),        // 33: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),   // 34: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),  // 35: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),        // 36: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),          // 37: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),     // 38: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),     // 39: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),      // 40: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),      // 41: spex.state.v1.ErasedRequests
+	(*OutboxItem)(nil),          // 42: spex.state.v1.OutboxItem
+	(*Node)(nil),                // 43: spex.state.v1.Node
+	(*ShardPlacement)(nil),      // 44: spex.state.v1.ShardPlacement
+	(*Token)(nil),               // 45: spex.state.v1.Token
+	(*Change)(nil),              // 46: spex.state.v1.Change
+	(*Note)(nil),                // 47: spex.state.v1.Note
+	(*Decision)(nil),            // 48: spex.state.v1.Decision
+	(*Watermark)(nil),           // 49: spex.state.v1.Watermark
+	(*SpecKey)(nil),             // 50: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 51: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 52: spex.types.v1.Transition
+	(*Restore)(nil),             // 53: spex.state.v1.Restore
+	(*Split)(nil),               // 54: spex.state.v1.Split
+	(*SlotRange)(nil),           // 55: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 56: spex.state.v1.Settings
+	(*Backup)(nil),              // 57: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 58: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 59: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 60: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 61: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 62: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 63: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 64: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 65: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 66: spex.types.v1.Consequences
+	(*Key)(nil),                 // 67: spex.state.v1.Key
+	(*v1.Position)(nil),         // 68: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 69: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),             // 70: spex.state.v1.PastRow
+	(v1.LossReason)(0),          // 71: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 72: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 73: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 74: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 75: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 76: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 77: spex.types.v1.Effect
+	(*Step)(nil),                // 78: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 79: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 80: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 81: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -5049,124 +5366,128 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
 	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
 	13,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	24,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	26,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	27,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	39,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	30,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	40,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	41,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	31,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	32,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	33,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	34,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	35,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	27,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	29,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	30,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	42,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	33,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	43,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	44,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	34,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	35,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	36,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	37,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	38,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	10,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	28,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	42,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	43,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	44,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	37,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	38,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
-	16,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
+	31,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	45,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	46,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	47,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	40,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	41,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	17,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	45,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	46,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	47,  // 30: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	48,  // 31: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	49,  // 32: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	30,  // 33: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	30,  // 34: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	50,  // 35: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	51,  // 36: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	51,  // 37: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	51,  // 38: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	52,  // 39: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	53,  // 40: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	50,  // 41: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	54,  // 42: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	51,  // 43: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	51,  // 44: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	47,  // 45: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	55,  // 46: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	56,  // 47: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	57,  // 48: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	48,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	49,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	50,  // 30: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	51,  // 31: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	52,  // 32: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	33,  // 33: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	33,  // 34: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	53,  // 35: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	54,  // 36: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	54,  // 37: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	54,  // 38: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	55,  // 39: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	56,  // 40: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	53,  // 41: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	57,  // 42: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	54,  // 43: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	54,  // 44: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	50,  // 45: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	58,  // 46: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	59,  // 47: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	60,  // 48: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 49: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	58,  // 50: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	61,  // 50: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
 	0,   // 51: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	59,  // 52: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	49,  // 53: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	60,  // 54: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	61,  // 55: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	61,  // 56: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	62,  // 57: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	22,  // 58: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	63,  // 59: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	62,  // 52: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	52,  // 53: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	63,  // 54: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	64,  // 55: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	64,  // 56: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	65,  // 57: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	25,  // 58: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	66,  // 59: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
 	11,  // 60: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	49,  // 61: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	64,  // 62: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	47,  // 63: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	52,  // 61: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	67,  // 62: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	50,  // 63: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
 	12,  // 64: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	22,  // 65: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	21,  // 66: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	18,  // 67: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	17,  // 68: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	14,  // 69: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	65,  // 70: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	15,  // 71: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	14,  // 72: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	22,  // 73: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	49,  // 74: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	66,  // 75: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	19,  // 76: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	20,  // 77: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	49,  // 78: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	67,  // 79: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	68,  // 80: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	49,  // 81: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	60,  // 82: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	69,  // 83: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	70,  // 84: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	71,  // 85: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	72,  // 86: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	23,  // 87: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	60,  // 88: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	73,  // 89: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	25,  // 90: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	61,  // 91: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	47,  // 92: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	49,  // 93: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	22,  // 94: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	64,  // 95: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	29,  // 96: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	74,  // 97: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	47,  // 98: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	61,  // 99: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	49,  // 100: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	69,  // 101: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	48,  // 102: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	56,  // 103: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	22,  // 104: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	62,  // 105: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	70,  // 106: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	21,  // 107: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	71,  // 108: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	47,  // 109: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	55,  // 110: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	47,  // 111: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	56,  // 112: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	49,  // 113: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	75,  // 114: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	49,  // 115: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	76,  // 116: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 117: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	47,  // 118: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	77,  // 119: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	120, // [120:120] is the sub-list for method output_type
-	120, // [120:120] is the sub-list for method input_type
-	120, // [120:120] is the sub-list for extension type_name
-	120, // [120:120] is the sub-list for extension extendee
-	0,   // [0:120] is the sub-list for field type_name
+	25,  // 65: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	24,  // 66: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	19,  // 67: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	18,  // 68: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	15,  // 69: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	14,  // 70: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
+	68,  // 71: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	16,  // 72: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	15,  // 73: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	25,  // 74: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	52,  // 75: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	69,  // 76: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	22,  // 77: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	20,  // 78: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	21,  // 79: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	70,  // 80: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	23,  // 81: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	52,  // 82: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	71,  // 83: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	72,  // 84: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	52,  // 85: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	63,  // 86: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	73,  // 87: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	74,  // 88: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	75,  // 89: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	76,  // 90: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	26,  // 91: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	63,  // 92: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	77,  // 93: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	28,  // 94: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	64,  // 95: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	50,  // 96: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	52,  // 97: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	25,  // 98: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	67,  // 99: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	32,  // 100: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	78,  // 101: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	50,  // 102: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	64,  // 103: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	52,  // 104: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	73,  // 105: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	51,  // 106: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	59,  // 107: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	25,  // 108: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	65,  // 109: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	74,  // 110: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	24,  // 111: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	75,  // 112: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	50,  // 113: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	58,  // 114: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	50,  // 115: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	59,  // 116: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	52,  // 117: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	79,  // 118: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	52,  // 119: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	80,  // 120: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 121: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	50,  // 122: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	81,  // 123: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	124, // [124:124] is the sub-list for method output_type
+	124, // [124:124] is the sub-list for method input_type
+	124, // [124:124] is the sub-list for extension type_name
+	124, // [124:124] is the sub-list for extension extendee
+	0,   // [0:124] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -5213,7 +5534,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   38,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -564,21 +564,24 @@ const (
 	UncheckedReason_UNCHECKED_REASON_UNSEEN UncheckedReason = 8
 	// The event time of the step is after its arrival, or before the step that opened its deadline.
 	UncheckedReason_UNCHECKED_REASON_IMPOSSIBLE_TIME UncheckedReason = 9
+	// The rule reads the last step with an action, and the steps of a Past do not tell which that was, or when it happened.
+	UncheckedReason_UNCHECKED_REASON_PAST_TIME UncheckedReason = 10
 )
 
 // Enum value maps for UncheckedReason.
 var (
 	UncheckedReason_name = map[int32]string{
-		0: "UNCHECKED_REASON_UNSPECIFIED",
-		1: "UNCHECKED_REASON_MISSING",
-		2: "UNCHECKED_REASON_MALFORMED",
-		3: "UNCHECKED_REASON_OVERFLOW",
-		4: "UNCHECKED_REASON_NO_STEP",
-		5: "UNCHECKED_REASON_NO_TOTALS",
-		6: "UNCHECKED_REASON_LIMIT",
-		7: "UNCHECKED_REASON_AMBIGUOUS",
-		8: "UNCHECKED_REASON_UNSEEN",
-		9: "UNCHECKED_REASON_IMPOSSIBLE_TIME",
+		0:  "UNCHECKED_REASON_UNSPECIFIED",
+		1:  "UNCHECKED_REASON_MISSING",
+		2:  "UNCHECKED_REASON_MALFORMED",
+		3:  "UNCHECKED_REASON_OVERFLOW",
+		4:  "UNCHECKED_REASON_NO_STEP",
+		5:  "UNCHECKED_REASON_NO_TOTALS",
+		6:  "UNCHECKED_REASON_LIMIT",
+		7:  "UNCHECKED_REASON_AMBIGUOUS",
+		8:  "UNCHECKED_REASON_UNSEEN",
+		9:  "UNCHECKED_REASON_IMPOSSIBLE_TIME",
+		10: "UNCHECKED_REASON_PAST_TIME",
 	}
 	UncheckedReason_value = map[string]int32{
 		"UNCHECKED_REASON_UNSPECIFIED":     0,
@@ -591,6 +594,7 @@ var (
 		"UNCHECKED_REASON_AMBIGUOUS":       7,
 		"UNCHECKED_REASON_UNSEEN":          8,
 		"UNCHECKED_REASON_IMPOSSIBLE_TIME": 9,
+		"UNCHECKED_REASON_PAST_TIME":       10,
 	}
 )
 
@@ -633,7 +637,7 @@ const (
 	// The instance was adopted. If seq is 2, a step followed, and the response is about that.
 	Effect_EFFECT_ADOPTED  Effect = 2
 	Effect_EFFECT_RESYNCED Effect = 3
-	// The instance is in that state already, or a snapshot found it known.
+	// The instance is in that state already, a snapshot found it known, it knows the key of a Once, or the request has only a Past or links.
 	Effect_EFFECT_UNCHANGED Effect = 4
 	// The position is not after the last one of its source.
 	Effect_EFFECT_ALREADY_READ Effect = 5
@@ -645,33 +649,37 @@ const (
 	Effect_EFFECT_OUT_OF_ORDER Effect = 8
 	// The step has a Reading, and is dropped: an erased instance was read beyond this position, and may be this one.
 	Effect_EFFECT_MAYBE_ERASED Effect = 9
+	// The step has a Once that is not fresh, and is dropped: the instance may have had its key unseen. The totals of its action become unknown.
+	Effect_EFFECT_MAYBE_REPEATED Effect = 10
 )
 
 // Enum value maps for Effect.
 var (
 	Effect_name = map[int32]string{
-		0: "EFFECT_UNSPECIFIED",
-		1: "EFFECT_BEGAN",
-		2: "EFFECT_ADOPTED",
-		3: "EFFECT_RESYNCED",
-		4: "EFFECT_UNCHANGED",
-		5: "EFFECT_ALREADY_READ",
-		6: "EFFECT_SKIPPED",
-		7: "EFFECT_FORGOTTEN",
-		8: "EFFECT_OUT_OF_ORDER",
-		9: "EFFECT_MAYBE_ERASED",
+		0:  "EFFECT_UNSPECIFIED",
+		1:  "EFFECT_BEGAN",
+		2:  "EFFECT_ADOPTED",
+		3:  "EFFECT_RESYNCED",
+		4:  "EFFECT_UNCHANGED",
+		5:  "EFFECT_ALREADY_READ",
+		6:  "EFFECT_SKIPPED",
+		7:  "EFFECT_FORGOTTEN",
+		8:  "EFFECT_OUT_OF_ORDER",
+		9:  "EFFECT_MAYBE_ERASED",
+		10: "EFFECT_MAYBE_REPEATED",
 	}
 	Effect_value = map[string]int32{
-		"EFFECT_UNSPECIFIED":  0,
-		"EFFECT_BEGAN":        1,
-		"EFFECT_ADOPTED":      2,
-		"EFFECT_RESYNCED":     3,
-		"EFFECT_UNCHANGED":    4,
-		"EFFECT_ALREADY_READ": 5,
-		"EFFECT_SKIPPED":      6,
-		"EFFECT_FORGOTTEN":    7,
-		"EFFECT_OUT_OF_ORDER": 8,
-		"EFFECT_MAYBE_ERASED": 9,
+		"EFFECT_UNSPECIFIED":    0,
+		"EFFECT_BEGAN":          1,
+		"EFFECT_ADOPTED":        2,
+		"EFFECT_RESYNCED":       3,
+		"EFFECT_UNCHANGED":      4,
+		"EFFECT_ALREADY_READ":   5,
+		"EFFECT_SKIPPED":        6,
+		"EFFECT_FORGOTTEN":      7,
+		"EFFECT_OUT_OF_ORDER":   8,
+		"EFFECT_MAYBE_ERASED":   9,
+		"EFFECT_MAYBE_REPEATED": 10,
 	}
 )
 
@@ -2072,7 +2080,7 @@ type Finding struct {
 	// A late step has shown that it was in time.
 	Withdrawn bool `protobuf:"varint,9,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	// For RULE_UNCHECKED: why. If a field is to blame: its name, the beginning of its text, and its step, which is 1 for metadata.
-	// For NO_STEP, field is the action.
+	// It is 0 for a step of a Past. For NO_STEP and PAST_TIME, field is the action.
 	Reason   UncheckedReason `protobuf:"varint,10,opt,name=reason,proto3,enum=spex.types.v1.UncheckedReason" json:"reason,omitempty"`
 	Field    string          `protobuf:"bytes,11,opt,name=field,proto3" json:"field,omitempty"`
 	Text     string          `protobuf:"bytes,12,opt,name=text,proto3" json:"text,omitempty"`
@@ -2082,7 +2090,9 @@ type Finding struct {
 	// All this in words. It is not stored.
 	Explanation string `protobuf:"bytes,15,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	// The version that has the deadline, if the instance was migrated between the step and the finding; else 0.
-	SpecVersion   uint64 `protobuf:"varint,520,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	SpecVersion uint64 `protobuf:"varint,520,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	// It is about a step of a Past, which is in no history. seq is the last step that the instance had when the past came.
+	ExistingRows  bool `protobuf:"varint,620,opt,name=existing_rows,json=existingRows,proto3" json:"existing_rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2227,6 +2237,13 @@ func (x *Finding) GetSpecVersion() uint64 {
 		return x.SpecVersion
 	}
 	return 0
+}
+
+func (x *Finding) GetExistingRows() bool {
+	if x != nil {
+		return x.ExistingRows
+	}
+	return false
 }
 
 // RuleCounts says how often a rule was applied.
@@ -2946,6 +2963,225 @@ func (x *ReadingResult) GetKept() bool {
 	return false
 }
 
+// Past says which steps an instance has had, as the rows of a database show them. They join no history and open no deadline. They give
+// the totals of rules, and are checked against the rules that read totals. Actions that the version of the instance lacks are ignored.
+type Past struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For these actions, steps has the whole past, which may be empty. It replaces their totals.
+	Actions []string `protobuf:"bytes,1,rep,name=actions,proto3" json:"actions,omitempty"`
+	// For these actions, steps has opening values. They count only where the totals would otherwise be unknown.
+	OpeningActions []string `protobuf:"bytes,2,rep,name=opening_actions,json=openingActions,proto3" json:"opening_actions,omitempty"`
+	// Up to 256, in any order.
+	Steps []*PastStep `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`
+	// This is a later part of a past, and the actions are those of the first part. It does nothing unless the part before it had more.
+	Continues bool `protobuf:"varint,4,opt,name=continues,proto3" json:"continues,omitempty"`
+	// Another part follows. Until the last one has come, or a whole new past, the totals of the actions are unknown.
+	More          bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Past) Reset() {
+	*x = Past{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Past) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Past) ProtoMessage() {}
+
+func (x *Past) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Past.ProtoReflect.Descriptor instead.
+func (*Past) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Past) GetActions() []string {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+func (x *Past) GetOpeningActions() []string {
+	if x != nil {
+		return x.OpeningActions
+	}
+	return nil
+}
+
+func (x *Past) GetSteps() []*PastStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Past) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
+}
+
+func (x *Past) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+// PastStep is a step of a Past.
+type PastStep struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Action string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
+	// As in a TransitionRequest.
+	Data map[string]string `protobuf:"bytes,2,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// It tells which step of an action was the last.
+	EventTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	// Once.key of the step, or 0.
+	Once          uint64 `protobuf:"fixed64,4,opt,name=once,proto3" json:"once,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastStep) Reset() {
+	*x = PastStep{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastStep) ProtoMessage() {}
+
+func (x *PastStep) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastStep.ProtoReflect.Descriptor instead.
+func (*PastStep) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *PastStep) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *PastStep) GetData() map[string]string {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *PastStep) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EventTime
+	}
+	return nil
+}
+
+func (x *PastStep) GetOnce() uint64 {
+	if x != nil {
+		return x.Once
+	}
+	return 0
+}
+
+// Once makes a step count once for a row, however often the row is saved. An instance remembers its newest 1,000 keys.
+type Once struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A hash of the row and the action, and not 0. A request with a key that the instance knows is no step.
+	Key uint64 `protobuf:"fixed64,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The source knows that the row did not meet its condition just before. So the step is new even if the instance may lack keys.
+	Fresh bool `protobuf:"varint,2,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	// The step is taken in any case, and the instance forgets the key.
+	Ends          bool `protobuf:"varint,3,opt,name=ends,proto3" json:"ends,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Once) Reset() {
+	*x = Once{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Once) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Once) ProtoMessage() {}
+
+func (x *Once) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Once.ProtoReflect.Descriptor instead.
+func (*Once) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Once) GetKey() uint64 {
+	if x != nil {
+		return x.Key
+	}
+	return 0
+}
+
+func (x *Once) GetFresh() bool {
+	if x != nil {
+		return x.Fresh
+	}
+	return false
+}
+
+func (x *Once) GetEnds() bool {
+	if x != nil {
+		return x.Ends
+	}
+	return false
+}
+
 // RunViolation states that the steps of an instance, taken alone, violate the
 // specification. Spex follows an instance from the step at which it leaves the model.
 type RunViolation struct {
@@ -2966,7 +3202,7 @@ type RunViolation struct {
 
 func (x *RunViolation) Reset() {
 	*x = RunViolation{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2978,7 +3214,7 @@ func (x *RunViolation) String() string {
 func (*RunViolation) ProtoMessage() {}
 
 func (x *RunViolation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[18]
+	mi := &file_spex_types_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2991,7 +3227,7 @@ func (x *RunViolation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolation.ProtoReflect.Descriptor instead.
 func (*RunViolation) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunViolation) GetKind() RunViolationKind {
@@ -3052,7 +3288,7 @@ type JointJudgement struct {
 
 func (x *JointJudgement) Reset() {
 	*x = JointJudgement{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3064,7 +3300,7 @@ func (x *JointJudgement) String() string {
 func (*JointJudgement) ProtoMessage() {}
 
 func (x *JointJudgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[19]
+	mi := &file_spex_types_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3077,7 +3313,7 @@ func (x *JointJudgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JointJudgement.ProtoReflect.Descriptor instead.
 func (*JointJudgement) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JointJudgement) GetVerdict() Verdict {
@@ -3143,7 +3379,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3155,7 +3391,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[20]
+	mi := &file_spex_types_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3168,7 +3404,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ErrorDetail) GetReason() Reason {
@@ -3241,7 +3477,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3253,7 +3489,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[21]
+	mi := &file_spex_types_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3266,7 +3502,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Space) GetLevel() SpaceLevel {
@@ -3316,7 +3552,7 @@ type Memory struct {
 
 func (x *Memory) Reset() {
 	*x = Memory{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3328,7 +3564,7 @@ func (x *Memory) String() string {
 func (*Memory) ProtoMessage() {}
 
 func (x *Memory) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[22]
+	mi := &file_spex_types_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3341,7 +3577,7 @@ func (x *Memory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memory.ProtoReflect.Descriptor instead.
 func (*Memory) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Memory) GetLevel() MemoryLevel {
@@ -3379,7 +3615,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3391,7 +3627,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[23]
+	mi := &file_spex_types_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3404,7 +3640,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Grant) GetRole() Role {
@@ -3452,7 +3688,7 @@ type Notifications struct {
 
 func (x *Notifications) Reset() {
 	*x = Notifications{}
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3700,7 @@ func (x *Notifications) String() string {
 func (*Notifications) ProtoMessage() {}
 
 func (x *Notifications) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_types_v1_types_proto_msgTypes[24]
+	mi := &file_spex_types_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3713,7 @@ func (x *Notifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notifications.ProtoReflect.Descriptor instead.
 func (*Notifications) Descriptor() ([]byte, []int) {
-	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Notifications) GetReceiver() string {
@@ -3618,7 +3854,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x16\n" +
 	"\x06action\x18\x03 \x01(\tR\x06action\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\"\x95\x04\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xbb\x04\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -3636,7 +3872,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\tfield_seq\x18\r \x01(\x04R\bfieldSeq\x12%\n" +
 	"\x0emissing_causes\x18\x0e \x03(\tR\rmissingCauses\x12 \n" +
 	"\vexplanation\x18\x0f \x01(\tR\vexplanation\x12\"\n" +
-	"\fspec_version\x18\x88\x04 \x01(\x04R\vspecVersion\"\xaa\x02\n" +
+	"\fspec_version\x18\x88\x04 \x01(\x04R\vspecVersion\x12$\n" +
+	"\rexisting_rows\x18\xec\x04 \x01(\bR\fexistingRows\"\xaa\x02\n" +
 	"\n" +
 	"RuleCounts\x12\x16\n" +
 	"\x06passed\x18\x01 \x01(\x04R\x06passed\x12\x16\n" +
@@ -3698,7 +3935,26 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +
 	"\x0ereplaced_until\x18\x03 \x01(\x03R\rreplacedUntil\x12\x12\n" +
-	"\x04kept\x18\x04 \x01(\bR\x04kept\"\xbb\x01\n" +
+	"\x04kept\x18\x04 \x01(\bR\x04kept\"\xaa\x01\n" +
+	"\x04Past\x12\x18\n" +
+	"\aactions\x18\x01 \x03(\tR\aactions\x12'\n" +
+	"\x0fopening_actions\x18\x02 \x03(\tR\x0eopeningActions\x12-\n" +
+	"\x05steps\x18\x03 \x03(\v2\x17.spex.types.v1.PastStepR\x05steps\x12\x1c\n" +
+	"\tcontinues\x18\x04 \x01(\bR\tcontinues\x12\x12\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\"\xe1\x01\n" +
+	"\bPastStep\x12\x16\n" +
+	"\x06action\x18\x01 \x01(\tR\x06action\x125\n" +
+	"\x04data\x18\x02 \x03(\v2!.spex.types.v1.PastStep.DataEntryR\x04data\x129\n" +
+	"\n" +
+	"event_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime\x12\x12\n" +
+	"\x04once\x18\x04 \x01(\x06R\x04once\x1a7\n" +
+	"\tDataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"B\n" +
+	"\x04Once\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
+	"\x05fresh\x18\x02 \x01(\bR\x05fresh\x12\x12\n" +
+	"\x04ends\x18\x03 \x01(\bR\x04ends\"\xbb\x01\n" +
 	"\fRunViolation\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.spex.types.v1.RunViolationKindR\x04kind\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x1b\n" +
@@ -3814,7 +4070,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x10DATA_TYPE_NUMBER\x10\x02\x12\x12\n" +
 	"\x0eDATA_TYPE_TIME\x10\x03\x12\x16\n" +
 	"\x12DATA_TYPE_DURATION\x10\x04\x12\x12\n" +
-	"\x0eDATA_TYPE_BOOL\x10\x05*\xcd\x02\n" +
+	"\x0eDATA_TYPE_BOOL\x10\x05*\xed\x02\n" +
 	"\x0fUncheckedReason\x12 \n" +
 	"\x1cUNCHECKED_REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18UNCHECKED_REASON_MISSING\x10\x01\x12\x1e\n" +
@@ -3825,7 +4081,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x16UNCHECKED_REASON_LIMIT\x10\x06\x12\x1e\n" +
 	"\x1aUNCHECKED_REASON_AMBIGUOUS\x10\a\x12\x1b\n" +
 	"\x17UNCHECKED_REASON_UNSEEN\x10\b\x12$\n" +
-	" UNCHECKED_REASON_IMPOSSIBLE_TIME\x10\t*\xe6\x01\n" +
+	" UNCHECKED_REASON_IMPOSSIBLE_TIME\x10\t\x12\x1e\n" +
+	"\x1aUNCHECKED_REASON_PAST_TIME\x10\n" +
+	"*\x81\x02\n" +
 	"\x06Effect\x12\x16\n" +
 	"\x12EFFECT_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fEFFECT_BEGAN\x10\x01\x12\x12\n" +
@@ -3836,7 +4094,9 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x0eEFFECT_SKIPPED\x10\x06\x12\x14\n" +
 	"\x10EFFECT_FORGOTTEN\x10\a\x12\x17\n" +
 	"\x13EFFECT_OUT_OF_ORDER\x10\b\x12\x17\n" +
-	"\x13EFFECT_MAYBE_ERASED\x10\t*\x82\x01\n" +
+	"\x13EFFECT_MAYBE_ERASED\x10\t\x12\x19\n" +
+	"\x15EFFECT_MAYBE_REPEATED\x10\n" +
+	"*\x82\x01\n" +
 	"\bStepKind\x12\x19\n" +
 	"\x15STEP_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12STEP_KIND_INFERRED\x10\x01\x12\x15\n" +
@@ -3931,7 +4191,7 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -3969,15 +4229,19 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(*Position)(nil),              // 33: spex.types.v1.Position
 	(*Reading)(nil),               // 34: spex.types.v1.Reading
 	(*ReadingResult)(nil),         // 35: spex.types.v1.ReadingResult
-	(*RunViolation)(nil),          // 36: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 37: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 38: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 39: spex.types.v1.Space
-	(*Memory)(nil),                // 40: spex.types.v1.Memory
-	(*Grant)(nil),                 // 41: spex.types.v1.Grant
-	(*Notifications)(nil),         // 42: spex.types.v1.Notifications
-	(*durationpb.Duration)(nil),   // 43: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
+	(*Past)(nil),                  // 36: spex.types.v1.Past
+	(*PastStep)(nil),              // 37: spex.types.v1.PastStep
+	(*Once)(nil),                  // 38: spex.types.v1.Once
+	(*RunViolation)(nil),          // 39: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 40: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 41: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 42: spex.types.v1.Space
+	(*Memory)(nil),                // 43: spex.types.v1.Memory
+	(*Grant)(nil),                 // 44: spex.types.v1.Grant
+	(*Notifications)(nil),         // 45: spex.types.v1.Notifications
+	nil,                           // 46: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 47: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 48: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -3987,28 +4251,28 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
 	17, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
 	18, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	43, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	43, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	47, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	47, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
 	20, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
 	19, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	43, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	47, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
 	29, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
 	23, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
 	25, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
 	24, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
 	22, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
 	7,  // 19: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	43, // 20: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	47, // 20: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
 	26, // 21: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 22: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
 	2,  // 23: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	43, // 24: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	44, // 25: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	47, // 24: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	48, // 25: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 26: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
-	44, // 27: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	44, // 28: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	48, // 27: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	48, // 28: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
 	18, // 29: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
 	22, // 30: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
 	0,  // 31: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
@@ -4016,21 +4280,24 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	18, // 33: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
 	18, // 34: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
 	33, // 35: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	12, // 36: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 37: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	18, // 38: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	13, // 39: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	14, // 40: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	15, // 41: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	16, // 42: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	44, // 43: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	44, // 44: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	44, // 45: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	46, // [46:46] is the sub-list for method output_type
-	46, // [46:46] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	37, // 36: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	46, // 37: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	48, // 38: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	12, // 39: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 40: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	18, // 41: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	13, // 42: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	14, // 43: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	15, // 44: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	16, // 45: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	48, // 46: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	48, // 47: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	48, // 48: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	49, // [49:49] is the sub-list for method output_type
+	49, // [49:49] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -4044,7 +4311,7 @@ func file_spex_types_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
 			NumEnums:      18,
-			NumMessages:   25,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
