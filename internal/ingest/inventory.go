@@ -25,7 +25,6 @@ func (p sink) Known(ctx context.Context) (known bool, err error) {
 
 // Sweep implements source.Inventory.
 func (p sink) Sweep(ctx context.Context, gone source.Gone) (n int, err error) {
-	specs, where := p.Mapping.Swept(gone)
 	spared := map[string]bool{}
 	defer func() {
 		switch {
@@ -36,7 +35,7 @@ func (p sink) Sweep(ctx context.Context, gone source.Gone) (n int, err error) {
 			p.Log.Warn("instances stay as they were, since their rows exist but were skipped", "kept", len(spared))
 		}
 	}()
-	err = p.visit(ctx, specs, where, func(in *spexv1.Instance) (bool, error) {
+	end := func(in *spexv1.Instance) (bool, error) {
 		step := p.Mapping.StepOfGone(in, gone)
 		if step == nil {
 			return true, nil
@@ -52,9 +51,13 @@ func (p sink) Sweep(ctx context.Context, gone source.Gone) (n int, err error) {
 		p.countRecord(1, nil)
 		p.queue.add([]*spexv1.TransitionRequest{step}, &source.Record{Kind: source.Delete, Place: source.Place{Prefix: "vanished entity ", Number: int64(n)}})
 		return true, nil
-	})
-	if err != nil {
-		return n, err
+	}
+	for _, spec := range p.Mapping.Specs() {
+		if swept, where := p.Mapping.Swept(spec, gone); swept {
+			if err := p.visit(ctx, []string{spec}, where, end); err != nil {
+				return n, err
+			}
+		}
 	}
 	return n, p.Flush(ctx)
 }

@@ -1,6 +1,8 @@
 package expr
 
 import (
+	"cmp"
+
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
@@ -89,4 +91,33 @@ func (x *Expr) spelling(e ast.Expr) string {
 	}
 	text, _ := parser.Unparse(e, x.tree.SourceInfo())
 	return text
+}
+
+// Constant returns the text that the expression is, if it is one.
+func (x *Expr) Constant() (text string, ok bool) {
+	if x.constant == nil {
+		return "", false
+	}
+	return *x.constant, true
+}
+
+// Requires returns the text that a field must equal for a condition to hold, or "" if the condition does not say that with == and &&.
+func (x *Expr) Requires(keys ...string) string { return required(x.tree.Expr(), nameOf(keys)) }
+
+func required(e ast.Expr, name string) string {
+	if e.Kind() != ast.CallKind {
+		return ""
+	}
+	switch args := e.AsCall().Args(); e.AsCall().FunctionName() {
+	case operators.LogicalAnd:
+		return cmp.Or(required(args[0], name), required(args[1], name))
+	case operators.Equals:
+		for i, arg := range args {
+			if f := fieldOf(arg); f != nil && nameOf(f.keys) == name {
+				text, _ := literalOf(args[1-i]).(types.String)
+				return string(text)
+			}
+		}
+	}
+	return ""
 }

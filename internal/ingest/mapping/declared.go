@@ -76,6 +76,10 @@ func (p *Mapper) Declare(name string, def *typesv1.Specification) (misfits []str
 
 // unknownNames checks the constants that a step has for its action and its states, and those that its conditions compare them with.
 func (d *declared) unknownNames(s *Step) (misfits []string) {
+	if s.onDelete != nil {
+		at := s.onDeleteAt.String() + ": on_delete"
+		misfits = slices.Concat(d.unknown(at, "action", s.onDelete.Action, false), d.unknown(at, "state", s.onDelete.State, false))
+	}
 	for _, x := range []*expression{s.action, s.state, s.from} {
 		if x == nil {
 			continue

@@ -15,24 +15,31 @@ import (
 // readsChange finds the conditions that may hold for the change of a row, and not for the row itself.
 var readsChange = regexp.MustCompile(`\b(op|before|txId|ts_ms)\b`)
 
-// Swept returns the specifications whose instances may be among the gone entities, and a condition on them.
-func (m *Mapping) Swept(gone source.Gone) (specs []string, where string) {
-	if m.OnDelete.Skip {
-		return nil, ""
-	}
-	if m.OnDelete != (OnDelete{}) {
+// Swept reports whether instances of a specification may be among the gone entities, and returns a condition on them.
+func (m *Mapping) Swept(spec string, gone source.Gone) (swept bool, where string) {
+	d := m.onGone(spec, gone)
+	if d != (OnDelete{}) {
 		where = "!terminal" // the instances of earlier deletions are still there
 	}
-	return slices.DeleteFunc(m.Specs(), func(name string) bool { return gone.Gap && !m.resyncsAll(name) }), where
+	return !d.Skip && (!gone.Gap || m.resyncsAll(spec)), where
+}
+
+// onGone returns what becomes of the instances of a specification whose own rows are gone.
+func (m *Mapping) onGone(spec string, gone source.Gone) OnDelete {
+	for _, s := range m.owners(spec) {
+		if s.Table == "" || gone.Tables == nil || slices.Contains(gone.Tables, s.Table) {
+			return *cmp.Or(s.onDelete, &m.OnDelete)
+		}
+	}
+	return OnDelete{Skip: true}
 }
 
 // resyncsAll reports whether the rows that exist reach all instances of a specification. Otherwise an
 // instance without a record may still have its row.
 func (m *Mapping) resyncsAll(spec string) bool {
 	all := true
-	for _, s := range m.Steps {
+	for _, s := range m.owners(spec) {
 		switch {
-		case s.Spec != spec:
 		case s.state != nil && s.when == nil:
 			return true
 		case s.state == nil || readsChange.MatchString(s.when.String()):
@@ -56,17 +63,18 @@ func (m *Mapping) StepOfGone(in *spexv1.Instance, gone source.Gone) *spexv1.Tran
 			return nil
 		}
 	}
-	if end == nil || in.State == m.OnDelete.State {
+	d := m.onGone(in.Spec, gone)
+	if end == nil || in.State == d.State {
 		return nil
 	}
 	step := &spexv1.TransitionRequest{Spec: in.Spec, Id: in.Id, Position: end, SkipUnknown: true}
 	switch {
-	case gone.Gap && m.OnDelete.State != "":
-		step.Resync, step.ToState = true, m.OnDelete.State
-	case gone.Gap || m.OnDelete == OnDelete{}:
+	case gone.Gap && d.State != "":
+		step.Resync, step.ToState = true, d.State
+	case gone.Gap || d == OnDelete{}:
 		step.Forget = true
 	default:
-		step.Action, step.ToState = m.OnDelete.Action, m.OnDelete.State
+		step.Action, step.ToState = d.Action, d.State
 	}
 	return step
 }
@@ -83,6 +91,9 @@ func (p *Mapper) Missed(r *source.Record) (ids []string) {
 		return nil
 	}
 	for _, s := range p.m.Steps {
+		if !p.reaches(s) {
+			continue
+		}
 		holds, err := true, error(nil)
 		if s.when != nil {
 			holds, err = s.when.Holds(&p.record)

@@ -2,7 +2,6 @@ package mapping
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
 	"github.com/spexio/spex/internal/ingest/source"
@@ -41,10 +40,10 @@ func TestWhatBecomesOfGoneEntities(t *testing.T) {
 			t.Fatal(err)
 		}
 		gone := source.Gone{Before: []source.Position{{Stream: "t", Offset: 5, Index: 2}}, Gap: c.gap}
-		specs, _ := m.Swept(gone)
+		swept, _ := m.Swept("job", gone)
 		got := ""
 		switch step := m.StepOfGone(&spexv1.Instance{Spec: "job", State: "open", Positions: c.positions}, gone); {
-		case step == nil || !slices.Contains(specs, "job"):
+		case step == nil || !swept:
 		case step.Forget:
 			got = "forget"
 		case step.Resync:

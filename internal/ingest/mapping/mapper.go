@@ -23,8 +23,9 @@ type Mapper struct {
 	m *Mapping
 	// nested has the paths of several keys that the mapping names.
 	nested [][]string
-	// record, steps and err belong to the present call of Map.
+	// record, origin, steps and err belong to the present call of Map.
 	record expr.Record
+	origin origin
 	steps  []*spexv1.TransitionRequest
 	err    error
 	// stream is that of the last record, and source its name in a position.
@@ -49,7 +50,7 @@ func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
 	if r.Err != nil {
 		return nil, r.Err
 	}
-	if r.Kind == source.Delete && p.m.OnDelete.Skip || r.Kind == source.Snapshot && p.m.Unknown == Skip {
+	if r.Kind == source.Snapshot && p.m.Unknown == Skip {
 		return nil, nil
 	}
 	p.record, p.steps, p.err = expr.Record{JSON: jsonrecords.Value(r.JSON), Floating: p.verbatim}, p.steps[:0], nil
@@ -59,7 +60,11 @@ func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
 	}
 	p.record.JSON = p.record.JSON.Resolved(p.nested...)
 	p.noteRecord(p.record.JSON)
+	p.origin = origin{}
 	for i, s := range p.m.Steps {
+		if !p.reaches(s) || r.Kind == source.Delete && p.m.onDeleteOf(s, r).Skip {
+			continue
+		}
 		if step := p.step(i, s, r); step != nil && p.err == nil {
 			p.identify(step, i, s, r)
 			p.steps = append(p.steps, step)
@@ -69,6 +74,14 @@ func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
 		}
 	}
 	return p.steps, nil
+}
+
+// reaches reports whether the record is of the table of a step.
+func (p *Mapper) reaches(s *Step) bool {
+	if s.tied && p.origin == (origin{}) {
+		p.origin = originOf(p.record.JSON)
+	}
+	return s.reads(p.origin)
 }
 
 // step returns nil if s does not match the record.
@@ -89,11 +102,16 @@ func (p *Mapper) step(i int, s *Step, r *source.Record) *spexv1.TransitionReques
 	case source.Change:
 		p.change(step, s)
 	case source.Delete:
-		if slices.ContainsFunc(p.steps, func(other *spexv1.TransitionRequest) bool { return other.Id == step.Id && other.Spec == s.Spec }) {
+		d := p.m.onDeleteOf(s, r)
+		step.Action, step.ToState, step.Forget, step.SkipUnknown = d.Action, d.State, d == OnDelete{}, true
+		if slices.ContainsFunc(p.steps, func(o *spexv1.TransitionRequest) bool {
+			return o.Id == step.Id && o.Spec == s.Spec && (s.onDelete == nil || o.Action == d.Action && o.ToState == d.State)
+		}) {
 			return nil
 		}
-		step.Action, step.ToState, step.SkipUnknown = p.m.OnDelete.Action, p.m.OnDelete.State, true
-		step.Forget = p.m.OnDelete == OnDelete{}
+		if s.onDelete != nil && !step.Forget {
+			step.Data = p.fields(s.data, spec.CheckData)
+		}
 	default:
 		if s.state == nil {
 			return nil

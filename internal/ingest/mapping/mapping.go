@@ -20,7 +20,7 @@ type Mapping struct {
 	Source  Source
 	Steps   []*Step
 	Unknown Unknown
-	// OnDelete is what becomes of the record of a deleted entity.
+	// OnDelete is what becomes of the deletion of an instance's own row, unless its step says otherwise.
 	OnDelete OnDelete
 	// StopOnBadRecord ends a run at the first record that cannot be mapped or that Spex refuses.
 	StopOnBadRecord bool
@@ -56,6 +56,16 @@ type OnDelete struct {
 type Step struct {
 	Place Place
 	Spec  string
+	// Table is the only table whose rows the step reads, without its schema. It is empty if neither table nor when says so.
+	Table string
+
+	// tied is set if the key table names it, maybe with a schema.
+	tied   bool
+	schema string
+	role   role
+	// onDelete is nil if the step has none of its own.
+	onDelete   *OnDelete
+	onDeleteAt Place
 
 	when, begins                   *expression
 	id, state, action, from        *expression

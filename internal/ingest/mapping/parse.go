@@ -23,7 +23,7 @@ const MaxBytes = 1 << 20
 
 var (
 	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay"}
-	stepKeys    = []string{"spec", "when", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta"}
+	stepKeys    = []string{"spec", "table", "when", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta", "on_delete"}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
 
@@ -71,6 +71,7 @@ func syntaxHint(text []byte) string {
 
 func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 	m := &Mapping{Unknown: Adopt, ClockSkew: defaultClockSkew, Delay: defaultDelay}
+	var steps *yaml.Node // they are read last, since they name the tables of the source
 	err := p.entries("a mapping", root, mappingKeys, func(key, value *yaml.Node) (err error) {
 		var word string
 		switch key.Value {
@@ -82,7 +83,7 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 			m.sourceAt = p.place(key)
 			err = p.source(value, &m.Source)
 		case "steps":
-			m.Steps, err = p.steps(value)
+			steps = value
 		case "unknown":
 			word, err = p.oneOf("unknown", value, string(Adopt), string(Skip), string(Hold))
 			m.Unknown = Unknown(word)
@@ -105,6 +106,9 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 		}
 		return err
 	})
+	if err == nil && steps != nil {
+		m.Steps, err = p.steps(m, steps)
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -164,23 +168,26 @@ func (p parser) onDelete(n *yaml.Node) (d OnDelete, err error) {
 	return d, err
 }
 
-func (p parser) steps(n *yaml.Node) (steps []*Step, err error) {
+func (p parser) steps(m *Mapping, n *yaml.Node) (steps []*Step, err error) {
 	if n = target(n); n.Kind != yaml.SequenceNode || len(n.Content) == 0 {
 		return nil, p.fail(n, "steps must be a list with at least one step", stepsExample)
 	} else if len(n.Content) > MaxSteps {
 		return nil, p.fail(n, fmt.Sprintf("steps has %d elements, the limit is %d", len(n.Content), MaxSteps), "let an expression choose the action")
 	}
 	for _, element := range n.Content {
-		s, err := p.step(element)
+		s, err := p.step(m, element)
 		if err != nil {
 			return nil, err
 		}
 		steps = append(steps, s)
 	}
+	for _, s := range steps {
+		s.role = s.roleAmong(steps)
+	}
 	return steps, nil
 }
 
-func (p parser) step(n *yaml.Node) (*Step, error) {
+func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 	s := &Step{Place: p.place(n)}
 	texts := map[string]**expression{
 		"id": &s.id, "state": &s.state, "action": &s.action, "from": &s.from, "time": &s.time, "event_id": &s.eventID, "position": &s.position,
@@ -189,6 +196,13 @@ func (p parser) step(n *yaml.Node) (*Step, error) {
 		switch k := key.Value; k {
 		case "spec":
 			s.Spec, err = p.name(k, value, spec.CheckSpecName)
+		case "table":
+			var named origin
+			named, err = p.table(m, value)
+			s.Table, s.schema, s.tied = named.table, named.schema, true
+		case "on_delete":
+			s.onDelete, s.onDeleteAt = new(OnDelete), p.place(key)
+			*s.onDelete, err = p.onDelete(value)
 		case "when":
 			s.when, err = p.expression(k, "", value, expr.Condition)
 		case "begins":
@@ -215,6 +229,8 @@ func (p parser) step(n *yaml.Node) (*Step, error) {
 		return nil, p.fail(n, "the step has no id", "name the field that identifies the instance, such as id: e.id")
 	case s.state == nil && s.action == nil:
 		return nil, p.fail(n, "the step has neither state nor action", "for example, state: e.status")
+	case !s.tied && s.when != nil:
+		s.Table = s.when.Requires("source", "table")
 	}
 	return s, nil
 }

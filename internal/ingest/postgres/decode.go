@@ -219,6 +219,7 @@ func (d *decoder) finish(ctx context.Context) error {
 	var names []string
 	for t, position := range d.truncated {
 		gone.Before, names = append(gone.Before, position), append(names, t.String())
+		gone.Tables = append(gone.Tables, t.Name)
 	}
 	clear(d.truncated)
 	n, err := d.sweep(ctx, gone)

@@ -23,6 +23,8 @@ type Inventory interface {
 type Gone struct {
 	// Before has that position for each of the streams.
 	Before []Position
+	// Tables has the names of their tables, without schemas. It is nil for all tables.
+	Tables []string
 	// Gap is set if nobody knows in which state the entities were deleted. Then nothing is judged.
 	Gap bool
 }

@@ -1,0 +1,59 @@
+package mapping
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/ingest/source"
+)
+
+// A role says what the rows of a step are to its instances. Only the deletion of an instance's own row ends the instance.
+type role uint8
+
+const (
+	// ownIfKeyed: a row is the instance's own if id reads all columns of its key.
+	ownIfKeyed role = iota
+	own
+	child
+)
+
+// carriesState reports whether the rows of a step can make an instance.
+func (s *Step) carriesState() bool { return s.state != nil || s.begins != nil }
+
+// roleAmong returns the role of a step in its mapping.
+func (s *Step) roleAmong(steps []*Step) role {
+	var here, elsewhere bool // about the steps that carry the state
+	for _, o := range steps {
+		if o.Spec == s.Spec && o.carriesState() {
+			other := o.Table != s.Table && o.Table != "" && s.Table != ""
+			here, elsewhere = here || !other, elsewhere || other
+		}
+	}
+	switch {
+	case s.begins != nil, s.state != nil && !elsewhere:
+		return own
+	case !here && elsewhere:
+		return child
+	}
+	return ownIfKeyed
+}
+
+// onDeleteOf returns what becomes of a deleted row in a step.
+func (m *Mapping) onDeleteOf(s *Step, r *source.Record) OnDelete {
+	unread := func(column string) bool {
+		return !slices.ContainsFunc(s.id.Paths(), func(keys []string) bool { return len(keys) > 1 && keys[1] == column })
+	}
+	switch {
+	case s.onDelete != nil:
+		return *s.onDelete
+	case s.role == child, s.role == ownIfKeyed && slices.ContainsFunc(r.Key, unread):
+		return OnDelete{Skip: true}
+	}
+	return m.OnDelete
+}
+
+// owners returns the steps of a specification whose rows may be its instances' own.
+func (m *Mapping) owners(spec string) []*Step {
+	steps := slices.DeleteFunc(slices.Clone(m.Steps), func(s *Step) bool { return s.Spec != spec || s.role == child })
+	slices.SortStableFunc(steps, func(a, b *Step) int { return int(b.role) - int(a.role) })
+	return steps
+}
