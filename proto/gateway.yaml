@@ -86,6 +86,11 @@ http:
     - selector: spex.v1.SourceService.SetWatermark
       post: /v1/namespaces/{namespace}/watermarks
       body: "*"
+    - selector: spex.v1.SourceService.SetMemo
+      post: /v1/namespaces/{namespace}/memos
+      body: "*"
+    - selector: spex.v1.SourceService.ListMemos
+      get: /v1/namespaces/{namespace}/memos
     - selector: spex.v1.TriageService.MarkDeviations
       post: /v1/namespaces/{namespace}/deviations:mark
       body: "*"

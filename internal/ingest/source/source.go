@@ -40,12 +40,17 @@ type Options struct {
 	Fields [][]string
 	// Needs has the columns that the mapping reads, if the records are changes of rows.
 	Needs []Need
+	// Seeds has a hash for each entry of the mapping that seeds totals from existing rows. A source
+	// that can reads these again if one is new.
+	Seeds []uint32
 	// Getenv reads the variables that hold secrets.
 	Getenv func(name string) string
 	// Stdin is the standard input of the command.
 	Stdin io.Reader
 	// Destination may be used once Read has begun, and is nil with ReadOnly.
 	Destination Destination
+	// Memory is like Destination in that. It may be nil.
+	Memory Memory
 	// Log takes what an operator should know. It must get no secret.
 	Log *slog.Logger
 }
@@ -140,7 +145,10 @@ type Status struct {
 	Lag     int64
 	LagUnit Unit
 	// Gaps counts how often, in this run, the source had lost records before they were read.
+	// Spex has been told of a gap before the next Put or Flush returns.
 	Gaps int
+	// GapReason says why the last of them opened. The list of deviations shows it, and Err too.
+	GapReason string
 }
 
 // Unit is what a lag is counted in. It is empty if the lag is unknown.

@@ -35,8 +35,15 @@ type SetWatermarkRequest struct {
 	ReadUntil *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=read_until,json=readUntil,proto3" json:"read_until,omitempty"`
 	// How many records the source has skipped since its start, and how often it has lost some before
 	// it read them. The list of deviations shows the last numbers that were not 0.
-	Skipped       uint64 `protobuf:"varint,5,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	Gaps          uint64 `protobuf:"varint,6,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	Skipped uint64 `protobuf:"varint,5,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Gaps    uint64 `protobuf:"varint,6,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	// Why the source cannot be read at present, and the reason of its last gap, each in up to 1,024
+	// bytes. The list of deviations shows them.
+	WaitsFor  string `protobuf:"bytes,7,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	GapReason string `protobuf:"bytes,8,opt,name=gap_reason,json=gapReason,proto3" json:"gap_reason,omitempty"`
+	// Any number that differs between the runs of the source, so that equal counts of two runs are
+	// not taken for a repetition.
+	Run           uint64 `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -113,6 +120,27 @@ func (x *SetWatermarkRequest) GetGaps() uint64 {
 	return 0
 }
 
+func (x *SetWatermarkRequest) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *SetWatermarkRequest) GetGapReason() string {
+	if x != nil {
+		return x.GapReason
+	}
+	return ""
+}
+
+func (x *SetWatermarkRequest) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
 type SetWatermarkResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The specifications that no longer wait for the source.
@@ -175,11 +203,288 @@ func (x *SetWatermarkResponse) GetEarlierUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+// Memo is what a source remembers of one input, such as a database.
+type Memo struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Names the input, in up to 128 bytes.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// A memo replaces only one with a lower revision.
+	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	// Up to 64 KiB that Spex does not read.
+	Content       []byte `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Memo) Reset() {
+	*x = Memo{}
+	mi := &file_spex_v1_source_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Memo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Memo) ProtoMessage() {}
+
+func (x *Memo) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_source_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Memo.ProtoReflect.Descriptor instead.
+func (*Memo) Descriptor() ([]byte, []int) {
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Memo) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Memo) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Memo) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+type SetMemoRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// The name of the source, as in SetWatermarkRequest.
+	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	// 1 to 256 specifications that the source has steps for, of which one must exist. Who reads or
+	// replaces the memo needs the role writer for all of them.
+	Specs         []string `protobuf:"bytes,3,rep,name=specs,proto3" json:"specs,omitempty"`
+	Memo          *Memo    `protobuf:"bytes,4,opt,name=memo,proto3" json:"memo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetMemoRequest) Reset() {
+	*x = SetMemoRequest{}
+	mi := &file_spex_v1_source_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetMemoRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetMemoRequest) ProtoMessage() {}
+
+func (x *SetMemoRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_source_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetMemoRequest.ProtoReflect.Descriptor instead.
+func (*SetMemoRequest) Descriptor() ([]byte, []int) {
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SetMemoRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SetMemoRequest) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *SetMemoRequest) GetSpecs() []string {
+	if x != nil {
+		return x.Specs
+	}
+	return nil
+}
+
+func (x *SetMemoRequest) GetMemo() *Memo {
+	if x != nil {
+		return x.Memo
+	}
+	return nil
+}
+
+type SetMemoResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Nothing was kept, since another memo with the key has this revision or a higher one.
+	Superseded    bool `protobuf:"varint,1,opt,name=superseded,proto3" json:"superseded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetMemoResponse) Reset() {
+	*x = SetMemoResponse{}
+	mi := &file_spex_v1_source_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetMemoResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetMemoResponse) ProtoMessage() {}
+
+func (x *SetMemoResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_source_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetMemoResponse.ProtoReflect.Descriptor instead.
+func (*SetMemoResponse) Descriptor() ([]byte, []int) {
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SetMemoResponse) GetSuperseded() bool {
+	if x != nil {
+		return x.Superseded
+	}
+	return false
+}
+
+type ListMemosRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Source        string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMemosRequest) Reset() {
+	*x = ListMemosRequest{}
+	mi := &file_spex_v1_source_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMemosRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMemosRequest) ProtoMessage() {}
+
+func (x *ListMemosRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_source_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMemosRequest.ProtoReflect.Descriptor instead.
+func (*ListMemosRequest) Descriptor() ([]byte, []int) {
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListMemosRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ListMemosRequest) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+type ListMemosResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of their keys.
+	Memos         []*Memo `protobuf:"bytes,1,rep,name=memos,proto3" json:"memos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMemosResponse) Reset() {
+	*x = ListMemosResponse{}
+	mi := &file_spex_v1_source_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMemosResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMemosResponse) ProtoMessage() {}
+
+func (x *ListMemosResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_source_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMemosResponse.ProtoReflect.Descriptor instead.
+func (*ListMemosResponse) Descriptor() ([]byte, []int) {
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ListMemosResponse) GetMemos() []*Memo {
+	if x != nil {
+		return x.Memos
+	}
+	return nil
+}
+
 var File_spex_v1_source_proto protoreflect.FileDescriptor
 
 const file_spex_v1_source_proto_rawDesc = "" +
 	"\n" +
-	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xca\x01\n" +
+	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x98\x02\n" +
 	"\x13SetWatermarkRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x14\n" +
@@ -187,13 +492,37 @@ const file_spex_v1_source_proto_rawDesc = "" +
 	"\n" +
 	"read_until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\treadUntil\x12\x18\n" +
 	"\askipped\x18\x05 \x01(\x04R\askipped\x12\x12\n" +
-	"\x04gaps\x18\x06 \x01(\x04R\x04gaps\"\x89\x01\n" +
+	"\x04gaps\x18\x06 \x01(\x04R\x04gaps\x12\x1b\n" +
+	"\twaits_for\x18\a \x01(\tR\bwaitsFor\x12\x1d\n" +
+	"\n" +
+	"gap_reason\x18\b \x01(\tR\tgapReason\x12\x10\n" +
+	"\x03run\x18\t \x01(\x04R\x03run\"\x89\x01\n" +
 	"\x14SetWatermarkResponse\x12\x1a\n" +
 	"\breleased\x18\x01 \x03(\tR\breleased\x12\x14\n" +
 	"\x05known\x18\x02 \x01(\bR\x05known\x12?\n" +
-	"\rearlier_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fearlierUntil2\\\n" +
+	"\rearlier_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fearlierUntil\"N\n" +
+	"\x04Memo\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
+	"\acontent\x18\x03 \x01(\fR\acontent\"\x7f\n" +
+	"\x0eSetMemoRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\x12\x14\n" +
+	"\x05specs\x18\x03 \x03(\tR\x05specs\x12!\n" +
+	"\x04memo\x18\x04 \x01(\v2\r.spex.v1.MemoR\x04memo\"1\n" +
+	"\x0fSetMemoResponse\x12\x1e\n" +
+	"\n" +
+	"superseded\x18\x01 \x01(\bR\n" +
+	"superseded\"H\n" +
+	"\x10ListMemosRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\"8\n" +
+	"\x11ListMemosResponse\x12#\n" +
+	"\x05memos\x18\x01 \x03(\v2\r.spex.v1.MemoR\x05memos2\xde\x01\n" +
 	"\rSourceService\x12K\n" +
-	"\fSetWatermark\x12\x1c.spex.v1.SetWatermarkRequest\x1a\x1d.spex.v1.SetWatermarkResponseB-Z+github.com/spexio/spex/proto/spex/v1;spexv1b\x06proto3"
+	"\fSetWatermark\x12\x1c.spex.v1.SetWatermarkRequest\x1a\x1d.spex.v1.SetWatermarkResponse\x12<\n" +
+	"\aSetMemo\x12\x17.spex.v1.SetMemoRequest\x1a\x18.spex.v1.SetMemoResponse\x12B\n" +
+	"\tListMemos\x12\x19.spex.v1.ListMemosRequest\x1a\x1a.spex.v1.ListMemosResponseB-Z+github.com/spexio/spex/proto/spex/v1;spexv1b\x06proto3"
 
 var (
 	file_spex_v1_source_proto_rawDescOnce sync.Once
@@ -207,22 +536,33 @@ func file_spex_v1_source_proto_rawDescGZIP() []byte {
 	return file_spex_v1_source_proto_rawDescData
 }
 
-var file_spex_v1_source_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_spex_v1_source_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_spex_v1_source_proto_goTypes = []any{
 	(*SetWatermarkRequest)(nil),   // 0: spex.v1.SetWatermarkRequest
 	(*SetWatermarkResponse)(nil),  // 1: spex.v1.SetWatermarkResponse
-	(*timestamppb.Timestamp)(nil), // 2: google.protobuf.Timestamp
+	(*Memo)(nil),                  // 2: spex.v1.Memo
+	(*SetMemoRequest)(nil),        // 3: spex.v1.SetMemoRequest
+	(*SetMemoResponse)(nil),       // 4: spex.v1.SetMemoResponse
+	(*ListMemosRequest)(nil),      // 5: spex.v1.ListMemosRequest
+	(*ListMemosResponse)(nil),     // 6: spex.v1.ListMemosResponse
+	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 }
 var file_spex_v1_source_proto_depIdxs = []int32{
-	2, // 0: spex.v1.SetWatermarkRequest.read_until:type_name -> google.protobuf.Timestamp
-	2, // 1: spex.v1.SetWatermarkResponse.earlier_until:type_name -> google.protobuf.Timestamp
-	0, // 2: spex.v1.SourceService.SetWatermark:input_type -> spex.v1.SetWatermarkRequest
-	1, // 3: spex.v1.SourceService.SetWatermark:output_type -> spex.v1.SetWatermarkResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	7, // 0: spex.v1.SetWatermarkRequest.read_until:type_name -> google.protobuf.Timestamp
+	7, // 1: spex.v1.SetWatermarkResponse.earlier_until:type_name -> google.protobuf.Timestamp
+	2, // 2: spex.v1.SetMemoRequest.memo:type_name -> spex.v1.Memo
+	2, // 3: spex.v1.ListMemosResponse.memos:type_name -> spex.v1.Memo
+	0, // 4: spex.v1.SourceService.SetWatermark:input_type -> spex.v1.SetWatermarkRequest
+	3, // 5: spex.v1.SourceService.SetMemo:input_type -> spex.v1.SetMemoRequest
+	5, // 6: spex.v1.SourceService.ListMemos:input_type -> spex.v1.ListMemosRequest
+	1, // 7: spex.v1.SourceService.SetWatermark:output_type -> spex.v1.SetWatermarkResponse
+	4, // 8: spex.v1.SourceService.SetMemo:output_type -> spex.v1.SetMemoResponse
+	6, // 9: spex.v1.SourceService.ListMemos:output_type -> spex.v1.ListMemosResponse
+	7, // [7:10] is the sub-list for method output_type
+	4, // [4:7] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_source_proto_init() }
@@ -236,7 +576,7 @@ func file_spex_v1_source_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_source_proto_rawDesc), len(file_spex_v1_source_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

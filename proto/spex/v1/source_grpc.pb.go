@@ -20,6 +20,8 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	SourceService_SetWatermark_FullMethodName = "/spex.v1.SourceService/SetWatermark"
+	SourceService_SetMemo_FullMethodName      = "/spex.v1.SourceService/SetMemo"
+	SourceService_ListMemos_FullMethodName    = "/spex.v1.SourceService/ListMemos"
 )
 
 // SourceServiceClient is the client API for SourceService service.
@@ -31,6 +33,11 @@ type SourceServiceClient interface {
 	// SetWatermark says how far a source has read. Deadlines and timeouts of its specifications pass,
 	// and their instances are pruned, only behind the watermarks of all their sources. It is idempotent.
 	SetWatermark(ctx context.Context, in *SetWatermarkRequest, opts ...grpc.CallOption) (*SetWatermarkResponse, error)
+	// SetMemo keeps a few bytes for a source, so that its next run knows on any machine what this one
+	// knew. A memo outlasts the watermark of its source, and is part of backups. It is idempotent.
+	SetMemo(ctx context.Context, in *SetMemoRequest, opts ...grpc.CallOption) (*SetMemoResponse, error)
+	// ListMemos returns the memos of a source that the caller may replace, as of the last SetMemo.
+	ListMemos(ctx context.Context, in *ListMemosRequest, opts ...grpc.CallOption) (*ListMemosResponse, error)
 }
 
 type sourceServiceClient struct {
@@ -51,6 +58,26 @@ func (c *sourceServiceClient) SetWatermark(ctx context.Context, in *SetWatermark
 	return out, nil
 }
 
+func (c *sourceServiceClient) SetMemo(ctx context.Context, in *SetMemoRequest, opts ...grpc.CallOption) (*SetMemoResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetMemoResponse)
+	err := c.cc.Invoke(ctx, SourceService_SetMemo_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *sourceServiceClient) ListMemos(ctx context.Context, in *ListMemosRequest, opts ...grpc.CallOption) (*ListMemosResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListMemosResponse)
+	err := c.cc.Invoke(ctx, SourceService_ListMemos_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SourceServiceServer is the server API for SourceService service.
 // All implementations must embed UnimplementedSourceServiceServer
 // for forward compatibility.
@@ -60,6 +87,11 @@ type SourceServiceServer interface {
 	// SetWatermark says how far a source has read. Deadlines and timeouts of its specifications pass,
 	// and their instances are pruned, only behind the watermarks of all their sources. It is idempotent.
 	SetWatermark(context.Context, *SetWatermarkRequest) (*SetWatermarkResponse, error)
+	// SetMemo keeps a few bytes for a source, so that its next run knows on any machine what this one
+	// knew. A memo outlasts the watermark of its source, and is part of backups. It is idempotent.
+	SetMemo(context.Context, *SetMemoRequest) (*SetMemoResponse, error)
+	// ListMemos returns the memos of a source that the caller may replace, as of the last SetMemo.
+	ListMemos(context.Context, *ListMemosRequest) (*ListMemosResponse, error)
 	mustEmbedUnimplementedSourceServiceServer()
 }
 
@@ -72,6 +104,12 @@ type UnimplementedSourceServiceServer struct{}
 
 func (UnimplementedSourceServiceServer) SetWatermark(context.Context, *SetWatermarkRequest) (*SetWatermarkResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetWatermark not implemented")
+}
+func (UnimplementedSourceServiceServer) SetMemo(context.Context, *SetMemoRequest) (*SetMemoResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetMemo not implemented")
+}
+func (UnimplementedSourceServiceServer) ListMemos(context.Context, *ListMemosRequest) (*ListMemosResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListMemos not implemented")
 }
 func (UnimplementedSourceServiceServer) mustEmbedUnimplementedSourceServiceServer() {}
 func (UnimplementedSourceServiceServer) testEmbeddedByValue()                       {}
@@ -112,6 +150,42 @@ func _SourceService_SetWatermark_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SourceService_SetMemo_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetMemoRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SourceServiceServer).SetMemo(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SourceService_SetMemo_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SourceServiceServer).SetMemo(ctx, req.(*SetMemoRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SourceService_ListMemos_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListMemosRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SourceServiceServer).ListMemos(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SourceService_ListMemos_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SourceServiceServer).ListMemos(ctx, req.(*ListMemosRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SourceService_ServiceDesc is the grpc.ServiceDesc for SourceService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -122,6 +196,14 @@ var SourceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetWatermark",
 			Handler:    _SourceService_SetWatermark_Handler,
+		},
+		{
+			MethodName: "SetMemo",
+			Handler:    _SourceService_SetMemo_Handler,
+		},
+		{
+			MethodName: "ListMemos",
+			Handler:    _SourceService_ListMemos_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

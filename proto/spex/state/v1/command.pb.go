@@ -202,7 +202,7 @@ func (x Observation_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Observation_Mode.Descriptor instead.
 func (Observation_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14, 0}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15, 0}
 }
 
 // Entry is the data of one Raft log entry: a batch of commands.
@@ -333,6 +333,7 @@ type Command struct {
 	//	*Command_BeginMigration
 	//	*Command_MarkDeviations
 	//	*Command_SetWatermarks
+	//	*Command_SetMemo
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -884,6 +885,15 @@ func (x *Command) GetSetWatermarks() *SetWatermarks {
 	return nil
 }
 
+func (x *Command) GetSetMemo() *SourceMemo {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetMemo); ok {
+			return x.SetMemo
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -1112,6 +1122,10 @@ type Command_SetWatermarks struct {
 	SetWatermarks *SetWatermarks `protobuf:"bytes,940,opt,name=set_watermarks,json=setWatermarks,proto3,oneof"`
 }
 
+type Command_SetMemo struct {
+	SetMemo *SourceMemo `protobuf:"bytes,941,opt,name=set_memo,json=setMemo,proto3,oneof"`
+}
+
 func (*Command_Lead) isCommand_Kind() {}
 
 func (*Command_StageChunk) isCommand_Kind() {}
@@ -1222,6 +1236,8 @@ func (*Command_MarkDeviations) isCommand_Kind() {}
 
 func (*Command_SetWatermarks) isCommand_Kind() {}
 
+func (*Command_SetMemo) isCommand_Kind() {}
+
 // SetWatermarks changes the watermarks of one source.
 type SetWatermarks struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1287,10 +1303,17 @@ type Watermark struct {
 	CatchingUp bool `protobuf:"varint,5,opt,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
 	// When the source said so. The catalog sets it.
 	Time int64 `protobuf:"varint,6,opt,name=time,proto3" json:"time,omitempty"`
-	// The last counts of SetWatermarkRequest that were not 0, and when they came. The catalog sets lost_time.
-	Skipped       uint64 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	Gaps          uint64 `protobuf:"varint,8,opt,name=gaps,proto3" json:"gaps,omitempty"`
-	LostTime      int64  `protobuf:"varint,9,opt,name=lost_time,json=lostTime,proto3" json:"lost_time,omitempty"`
+	// The last counts of SetWatermarkRequest that were not 0, the runs that they are of, and when they
+	// came. The catalog sets the times.
+	Skipped    uint64 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Gaps       uint64 `protobuf:"varint,8,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	LostTime   int64  `protobuf:"varint,9,opt,name=lost_time,json=lostTime,proto3" json:"lost_time,omitempty"`
+	GapTime    int64  `protobuf:"varint,10,opt,name=gap_time,json=gapTime,proto3" json:"gap_time,omitempty"`
+	SkippedRun uint64 `protobuf:"varint,11,opt,name=skipped_run,json=skippedRun,proto3" json:"skipped_run,omitempty"`
+	GapRun     uint64 `protobuf:"varint,12,opt,name=gap_run,json=gapRun,proto3" json:"gap_run,omitempty"`
+	// Those of SetWatermarkRequest. gap_reason stays with gaps.
+	WaitsFor      string `protobuf:"bytes,13,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	GapReason     string `protobuf:"bytes,14,opt,name=gap_reason,json=gapReason,proto3" json:"gap_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1388,6 +1411,135 @@ func (x *Watermark) GetLostTime() int64 {
 	return 0
 }
 
+func (x *Watermark) GetGapTime() int64 {
+	if x != nil {
+		return x.GapTime
+	}
+	return 0
+}
+
+func (x *Watermark) GetSkippedRun() uint64 {
+	if x != nil {
+		return x.SkippedRun
+	}
+	return 0
+}
+
+func (x *Watermark) GetGapRun() uint64 {
+	if x != nil {
+		return x.GapRun
+	}
+	return 0
+}
+
+func (x *Watermark) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *Watermark) GetGapReason() string {
+	if x != nil {
+		return x.GapReason
+	}
+	return ""
+}
+
+// SourceMemo is a memo with what its SetMemoRequest said.
+type SourceMemo struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Source    string                 `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	Key       string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Specs     []string               `protobuf:"bytes,4,rep,name=specs,proto3" json:"specs,omitempty"`
+	Revision  uint64                 `protobuf:"varint,5,opt,name=revision,proto3" json:"revision,omitempty"`
+	Content   []byte                 `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`
+	// When it was kept, in Unix nanoseconds. The catalog sets it.
+	Time          int64 `protobuf:"varint,7,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceMemo) Reset() {
+	*x = SourceMemo{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceMemo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceMemo) ProtoMessage() {}
+
+func (x *SourceMemo) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceMemo.ProtoReflect.Descriptor instead.
+func (*SourceMemo) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SourceMemo) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SourceMemo) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *SourceMemo) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *SourceMemo) GetSpecs() []string {
+	if x != nil {
+		return x.Specs
+	}
+	return nil
+}
+
+func (x *SourceMemo) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *SourceMemo) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+func (x *SourceMemo) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 // MarkDeviations records decisions about deviations of one namespace. The catalog adds principal and time.
 type MarkDeviations struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1398,7 +1550,7 @@ type MarkDeviations struct {
 
 func (x *MarkDeviations) Reset() {
 	*x = MarkDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1562,7 @@ func (x *MarkDeviations) String() string {
 func (*MarkDeviations) ProtoMessage() {}
 
 func (x *MarkDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[4]
+	mi := &file_spex_state_v1_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1575,7 @@ func (x *MarkDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkDeviations.ProtoReflect.Descriptor instead.
 func (*MarkDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{4}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MarkDeviations) GetDecisions() []*Decision {
@@ -1454,7 +1606,7 @@ type Decision struct {
 
 func (x *Decision) Reset() {
 	*x = Decision{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1466,7 +1618,7 @@ func (x *Decision) String() string {
 func (*Decision) ProtoMessage() {}
 
 func (x *Decision) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[5]
+	mi := &file_spex_state_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1479,7 +1631,7 @@ func (x *Decision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Decision.ProtoReflect.Descriptor instead.
 func (*Decision) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Decision) GetNamespace() string {
@@ -1572,7 +1724,7 @@ type MigrateInstances struct {
 
 func (x *MigrateInstances) Reset() {
 	*x = MigrateInstances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1736,7 @@ func (x *MigrateInstances) String() string {
 func (*MigrateInstances) ProtoMessage() {}
 
 func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[6]
+	mi := &file_spex_state_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1749,7 @@ func (x *MigrateInstances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateInstances.ProtoReflect.Descriptor instead.
 func (*MigrateInstances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MigrateInstances) GetSpec() *SpecKey {
@@ -1632,7 +1784,7 @@ type MigratedInstance struct {
 
 func (x *MigratedInstance) Reset() {
 	*x = MigratedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1796,7 @@ func (x *MigratedInstance) String() string {
 func (*MigratedInstance) ProtoMessage() {}
 
 func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[7]
+	mi := &file_spex_state_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1809,7 @@ func (x *MigratedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigratedInstance.ProtoReflect.Descriptor instead.
 func (*MigratedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MigratedInstance) GetId() string {
@@ -1686,7 +1838,7 @@ type Lead struct {
 
 func (x *Lead) Reset() {
 	*x = Lead{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1850,7 @@ func (x *Lead) String() string {
 func (*Lead) ProtoMessage() {}
 
 func (x *Lead) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[8]
+	mi := &file_spex_state_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1863,7 @@ func (x *Lead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lead.ProtoReflect.Descriptor instead.
 func (*Lead) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Lead) GetTerm() uint64 {
@@ -1743,7 +1895,7 @@ type StageChunk struct {
 
 func (x *StageChunk) Reset() {
 	*x = StageChunk{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1755,7 +1907,7 @@ func (x *StageChunk) String() string {
 func (*StageChunk) ProtoMessage() {}
 
 func (x *StageChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[9]
+	mi := &file_spex_state_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1768,7 +1920,7 @@ func (x *StageChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageChunk.ProtoReflect.Descriptor instead.
 func (*StageChunk) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StageChunk) GetUploadId() []byte {
@@ -1813,7 +1965,7 @@ type Payload struct {
 
 func (x *Payload) Reset() {
 	*x = Payload{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +1977,7 @@ func (x *Payload) String() string {
 func (*Payload) ProtoMessage() {}
 
 func (x *Payload) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[10]
+	mi := &file_spex_state_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +1990,7 @@ func (x *Payload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Payload.ProtoReflect.Descriptor instead.
 func (*Payload) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Payload) GetSource() isPayload_Source {
@@ -1893,7 +2045,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1905,7 +2057,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[11]
+	mi := &file_spex_state_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1918,7 +2070,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Key) GetNamespace() string {
@@ -1957,7 +2109,7 @@ type InitInstance struct {
 
 func (x *InitInstance) Reset() {
 	*x = InitInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2121,7 @@ func (x *InitInstance) String() string {
 func (*InitInstance) ProtoMessage() {}
 
 func (x *InitInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[12]
+	mi := &file_spex_state_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2134,7 @@ func (x *InitInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitInstance.ProtoReflect.Descriptor instead.
 func (*InitInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *InitInstance) GetKey() *Key {
@@ -2080,7 +2232,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2092,7 +2244,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[13]
+	mi := &file_spex_state_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2105,7 +2257,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Step) GetKey() *Key {
@@ -2233,7 +2385,7 @@ type Observation struct {
 
 func (x *Observation) Reset() {
 	*x = Observation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2245,7 +2397,7 @@ func (x *Observation) String() string {
 func (*Observation) ProtoMessage() {}
 
 func (x *Observation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[14]
+	mi := &file_spex_state_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2258,7 +2410,7 @@ func (x *Observation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observation.ProtoReflect.Descriptor instead.
 func (*Observation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Observation) GetMode() Observation_Mode {
@@ -2373,7 +2525,7 @@ type PastPart struct {
 
 func (x *PastPart) Reset() {
 	*x = PastPart{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2385,7 +2537,7 @@ func (x *PastPart) String() string {
 func (*PastPart) ProtoMessage() {}
 
 func (x *PastPart) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[15]
+	mi := &file_spex_state_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2398,7 +2550,7 @@ func (x *PastPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastPart.ProtoReflect.Descriptor instead.
 func (*PastPart) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PastPart) GetActions() []string {
@@ -2451,7 +2603,7 @@ type PastRow struct {
 
 func (x *PastRow) Reset() {
 	*x = PastRow{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2463,7 +2615,7 @@ func (x *PastRow) String() string {
 func (*PastRow) ProtoMessage() {}
 
 func (x *PastRow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[16]
+	mi := &file_spex_state_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +2628,7 @@ func (x *PastRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastRow.ProtoReflect.Descriptor instead.
 func (*PastRow) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PastRow) GetAction() string {
@@ -2518,7 +2670,7 @@ type EndHold struct {
 
 func (x *EndHold) Reset() {
 	*x = EndHold{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2530,7 +2682,7 @@ func (x *EndHold) String() string {
 func (*EndHold) ProtoMessage() {}
 
 func (x *EndHold) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[17]
+	mi := &file_spex_state_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2543,7 +2695,7 @@ func (x *EndHold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndHold.ProtoReflect.Descriptor instead.
 func (*EndHold) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EndHold) GetKey() *Key {
@@ -2574,7 +2726,7 @@ type MockInstance struct {
 
 func (x *MockInstance) Reset() {
 	*x = MockInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2586,7 +2738,7 @@ func (x *MockInstance) String() string {
 func (*MockInstance) ProtoMessage() {}
 
 func (x *MockInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[18]
+	mi := &file_spex_state_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2599,7 +2751,7 @@ func (x *MockInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MockInstance.ProtoReflect.Descriptor instead.
 func (*MockInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MockInstance) GetKey() *Key {
@@ -2670,7 +2822,7 @@ type StepRef struct {
 
 func (x *StepRef) Reset() {
 	*x = StepRef{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2834,7 @@ func (x *StepRef) String() string {
 func (*StepRef) ProtoMessage() {}
 
 func (x *StepRef) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[19]
+	mi := &file_spex_state_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2847,7 @@ func (x *StepRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRef.ProtoReflect.Descriptor instead.
 func (*StepRef) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StepRef) GetKey() *Key {
@@ -2729,7 +2881,7 @@ type RecordVerdict struct {
 
 func (x *RecordVerdict) Reset() {
 	*x = RecordVerdict{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2893,7 @@ func (x *RecordVerdict) String() string {
 func (*RecordVerdict) ProtoMessage() {}
 
 func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[20]
+	mi := &file_spex_state_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2906,7 @@ func (x *RecordVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordVerdict.ProtoReflect.Descriptor instead.
 func (*RecordVerdict) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RecordVerdict) GetStep() *StepRef {
@@ -2785,7 +2937,7 @@ type FireTimeout struct {
 
 func (x *FireTimeout) Reset() {
 	*x = FireTimeout{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +2949,7 @@ func (x *FireTimeout) String() string {
 func (*FireTimeout) ProtoMessage() {}
 
 func (x *FireTimeout) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[21]
+	mi := &file_spex_state_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +2962,7 @@ func (x *FireTimeout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimeout.ProtoReflect.Descriptor instead.
 func (*FireTimeout) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FireTimeout) GetStep() *StepRef {
@@ -2839,7 +2991,7 @@ type PruneInstance struct {
 
 func (x *PruneInstance) Reset() {
 	*x = PruneInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2851,7 +3003,7 @@ func (x *PruneInstance) String() string {
 func (*PruneInstance) ProtoMessage() {}
 
 func (x *PruneInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[22]
+	mi := &file_spex_state_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2864,7 +3016,7 @@ func (x *PruneInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneInstance.ProtoReflect.Descriptor instead.
 func (*PruneInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PruneInstance) GetStep() *StepRef {
@@ -2890,7 +3042,7 @@ type DeleteInstance struct {
 
 func (x *DeleteInstance) Reset() {
 	*x = DeleteInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +3054,7 @@ func (x *DeleteInstance) String() string {
 func (*DeleteInstance) ProtoMessage() {}
 
 func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[23]
+	mi := &file_spex_state_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +3067,7 @@ func (x *DeleteInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstance.ProtoReflect.Descriptor instead.
 func (*DeleteInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteInstance) GetKey() *Key {
@@ -2965,7 +3117,7 @@ type SpecKey struct {
 
 func (x *SpecKey) Reset() {
 	*x = SpecKey{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3129,7 @@ func (x *SpecKey) String() string {
 func (*SpecKey) ProtoMessage() {}
 
 func (x *SpecKey) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[24]
+	mi := &file_spex_state_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3142,7 @@ func (x *SpecKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecKey.ProtoReflect.Descriptor instead.
 func (*SpecKey) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SpecKey) GetNamespace() string {
@@ -3028,7 +3180,7 @@ type VersionedTransition struct {
 
 func (x *VersionedTransition) Reset() {
 	*x = VersionedTransition{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3192,7 @@ func (x *VersionedTransition) String() string {
 func (*VersionedTransition) ProtoMessage() {}
 
 func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[25]
+	mi := &file_spex_state_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3205,7 @@ func (x *VersionedTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionedTransition.ProtoReflect.Descriptor instead.
 func (*VersionedTransition) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *VersionedTransition) GetTransition() *v1.Transition {
@@ -3095,7 +3247,7 @@ type ModelContent struct {
 
 func (x *ModelContent) Reset() {
 	*x = ModelContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3107,7 +3259,7 @@ func (x *ModelContent) String() string {
 func (*ModelContent) ProtoMessage() {}
 
 func (x *ModelContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[26]
+	mi := &file_spex_state_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3120,7 +3272,7 @@ func (x *ModelContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelContent.ProtoReflect.Descriptor instead.
 func (*ModelContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ModelContent) GetVersion() uint64 {
@@ -3174,7 +3326,7 @@ type SpecificationContent struct {
 
 func (x *SpecificationContent) Reset() {
 	*x = SpecificationContent{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3186,7 +3338,7 @@ func (x *SpecificationContent) String() string {
 func (*SpecificationContent) ProtoMessage() {}
 
 func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[27]
+	mi := &file_spex_state_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3199,7 +3351,7 @@ func (x *SpecificationContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecificationContent.ProtoReflect.Descriptor instead.
 func (*SpecificationContent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SpecificationContent) GetSpecification() *v1.Specification {
@@ -3245,7 +3397,7 @@ type FrontierTable struct {
 
 func (x *FrontierTable) Reset() {
 	*x = FrontierTable{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3409,7 @@ func (x *FrontierTable) String() string {
 func (*FrontierTable) ProtoMessage() {}
 
 func (x *FrontierTable) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[28]
+	mi := &file_spex_state_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3422,7 @@ func (x *FrontierTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierTable.ProtoReflect.Descriptor instead.
 func (*FrontierTable) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FrontierTable) GetActions() []string {
@@ -3307,7 +3459,7 @@ type FrontierPlace struct {
 
 func (x *FrontierPlace) Reset() {
 	*x = FrontierPlace{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3471,7 @@ func (x *FrontierPlace) String() string {
 func (*FrontierPlace) ProtoMessage() {}
 
 func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[29]
+	mi := &file_spex_state_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3484,7 @@ func (x *FrontierPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FrontierPlace.ProtoReflect.Descriptor instead.
 func (*FrontierPlace) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FrontierPlace) GetActions() []uint32 {
@@ -3366,7 +3518,7 @@ type InstallSpecification struct {
 
 func (x *InstallSpecification) Reset() {
 	*x = InstallSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3378,7 +3530,7 @@ func (x *InstallSpecification) String() string {
 func (*InstallSpecification) ProtoMessage() {}
 
 func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[30]
+	mi := &file_spex_state_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3391,7 +3543,7 @@ func (x *InstallSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallSpecification.ProtoReflect.Descriptor instead.
 func (*InstallSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *InstallSpecification) GetSpec() *SpecKey {
@@ -3434,7 +3586,7 @@ type ExtendModel struct {
 
 func (x *ExtendModel) Reset() {
 	*x = ExtendModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3446,7 +3598,7 @@ func (x *ExtendModel) String() string {
 func (*ExtendModel) ProtoMessage() {}
 
 func (x *ExtendModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[31]
+	mi := &file_spex_state_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3459,7 +3611,7 @@ func (x *ExtendModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendModel.ProtoReflect.Descriptor instead.
 func (*ExtendModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExtendModel) GetSpec() *SpecKey {
@@ -3491,7 +3643,7 @@ type SetModelMode struct {
 
 func (x *SetModelMode) Reset() {
 	*x = SetModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3655,7 @@ func (x *SetModelMode) String() string {
 func (*SetModelMode) ProtoMessage() {}
 
 func (x *SetModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[32]
+	mi := &file_spex_state_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3668,7 @@ func (x *SetModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModelMode.ProtoReflect.Descriptor instead.
 func (*SetModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetModelMode) GetSpec() *SpecKey {
@@ -3560,7 +3712,7 @@ type SetRetention struct {
 
 func (x *SetRetention) Reset() {
 	*x = SetRetention{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3572,7 +3724,7 @@ func (x *SetRetention) String() string {
 func (*SetRetention) ProtoMessage() {}
 
 func (x *SetRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[33]
+	mi := &file_spex_state_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3585,7 +3737,7 @@ func (x *SetRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetention.ProtoReflect.Descriptor instead.
 func (*SetRetention) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetRetention) GetReports() uint64 {
@@ -3621,7 +3773,7 @@ type DropSpecification struct {
 
 func (x *DropSpecification) Reset() {
 	*x = DropSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3633,7 +3785,7 @@ func (x *DropSpecification) String() string {
 func (*DropSpecification) ProtoMessage() {}
 
 func (x *DropSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[34]
+	mi := &file_spex_state_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3646,7 +3798,7 @@ func (x *DropSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropSpecification.ProtoReflect.Descriptor instead.
 func (*DropSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DropSpecification) GetSpec() *SpecKey {
@@ -3666,7 +3818,7 @@ type AcknowledgeOutbox struct {
 
 func (x *AcknowledgeOutbox) Reset() {
 	*x = AcknowledgeOutbox{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3678,7 +3830,7 @@ func (x *AcknowledgeOutbox) String() string {
 func (*AcknowledgeOutbox) ProtoMessage() {}
 
 func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[35]
+	mi := &file_spex_state_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3691,7 +3843,7 @@ func (x *AcknowledgeOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeOutbox.ProtoReflect.Descriptor instead.
 func (*AcknowledgeOutbox) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AcknowledgeOutbox) GetThrough() uint64 {
@@ -3715,7 +3867,7 @@ type OutboxItem struct {
 
 func (x *OutboxItem) Reset() {
 	*x = OutboxItem{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3879,7 @@ func (x *OutboxItem) String() string {
 func (*OutboxItem) ProtoMessage() {}
 
 func (x *OutboxItem) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[36]
+	mi := &file_spex_state_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +3892,7 @@ func (x *OutboxItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxItem.ProtoReflect.Descriptor instead.
 func (*OutboxItem) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *OutboxItem) GetId() uint64 {
@@ -3785,7 +3937,7 @@ type Deviation struct {
 
 func (x *Deviation) Reset() {
 	*x = Deviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3797,7 +3949,7 @@ func (x *Deviation) String() string {
 func (*Deviation) ProtoMessage() {}
 
 func (x *Deviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[37]
+	mi := &file_spex_state_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3810,7 +3962,7 @@ func (x *Deviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deviation.ProtoReflect.Descriptor instead.
 func (*Deviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Deviation) GetVerdict() v1.Verdict {
@@ -3876,7 +4028,7 @@ type FormCluster struct {
 
 func (x *FormCluster) Reset() {
 	*x = FormCluster{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3888,7 +4040,7 @@ func (x *FormCluster) String() string {
 func (*FormCluster) ProtoMessage() {}
 
 func (x *FormCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[38]
+	mi := &file_spex_state_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3901,7 +4053,7 @@ func (x *FormCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormCluster.ProtoReflect.Descriptor instead.
 func (*FormCluster) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FormCluster) GetClusterId() string {
@@ -3996,7 +4148,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4008,7 +4160,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[39]
+	mi := &file_spex_state_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4021,7 +4173,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Settings) GetReportRetention() uint64 {
@@ -4073,7 +4225,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4085,7 +4237,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[40]
+	mi := &file_spex_state_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4098,7 +4250,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ChangeSettings) GetReportRetention() uint64 {
@@ -4147,7 +4299,7 @@ type RetireSpecification struct {
 
 func (x *RetireSpecification) Reset() {
 	*x = RetireSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4159,7 +4311,7 @@ func (x *RetireSpecification) String() string {
 func (*RetireSpecification) ProtoMessage() {}
 
 func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[41]
+	mi := &file_spex_state_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4172,7 +4324,7 @@ func (x *RetireSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireSpecification.ProtoReflect.Descriptor instead.
 func (*RetireSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RetireSpecification) GetSpec() *SpecKey {
@@ -4194,7 +4346,7 @@ type SlotRange struct {
 
 func (x *SlotRange) Reset() {
 	*x = SlotRange{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4206,7 +4358,7 @@ func (x *SlotRange) String() string {
 func (*SlotRange) ProtoMessage() {}
 
 func (x *SlotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[42]
+	mi := &file_spex_state_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4219,7 +4371,7 @@ func (x *SlotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotRange.ProtoReflect.Descriptor instead.
 func (*SlotRange) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SlotRange) GetFirst() uint32 {
@@ -4259,7 +4411,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4271,7 +4423,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[43]
+	mi := &file_spex_state_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4284,7 +4436,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Node) GetId() string {
@@ -4348,7 +4500,7 @@ type ShardPlacement struct {
 
 func (x *ShardPlacement) Reset() {
 	*x = ShardPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4360,7 +4512,7 @@ func (x *ShardPlacement) String() string {
 func (*ShardPlacement) ProtoMessage() {}
 
 func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[44]
+	mi := &file_spex_state_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4373,7 +4525,7 @@ func (x *ShardPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardPlacement.ProtoReflect.Descriptor instead.
 func (*ShardPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShardPlacement) GetShard() uint32 {
@@ -4406,7 +4558,7 @@ type RegisterNode struct {
 
 func (x *RegisterNode) Reset() {
 	*x = RegisterNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4418,7 +4570,7 @@ func (x *RegisterNode) String() string {
 func (*RegisterNode) ProtoMessage() {}
 
 func (x *RegisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[45]
+	mi := &file_spex_state_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4431,7 +4583,7 @@ func (x *RegisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterNode.ProtoReflect.Descriptor instead.
 func (*RegisterNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RegisterNode) GetNode() *Node {
@@ -4450,7 +4602,7 @@ type MarkShardFormed struct {
 
 func (x *MarkShardFormed) Reset() {
 	*x = MarkShardFormed{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4462,7 +4614,7 @@ func (x *MarkShardFormed) String() string {
 func (*MarkShardFormed) ProtoMessage() {}
 
 func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[46]
+	mi := &file_spex_state_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4475,7 +4627,7 @@ func (x *MarkShardFormed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkShardFormed.ProtoReflect.Descriptor instead.
 func (*MarkShardFormed) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *MarkShardFormed) GetShard() uint32 {
@@ -4496,7 +4648,7 @@ type SetNodeState struct {
 
 func (x *SetNodeState) Reset() {
 	*x = SetNodeState{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4508,7 +4660,7 @@ func (x *SetNodeState) String() string {
 func (*SetNodeState) ProtoMessage() {}
 
 func (x *SetNodeState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[47]
+	mi := &file_spex_state_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4521,7 +4673,7 @@ func (x *SetNodeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeState.ProtoReflect.Descriptor instead.
 func (*SetNodeState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SetNodeState) GetNode() string {
@@ -4549,7 +4701,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4561,7 +4713,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[48]
+	mi := &file_spex_state_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4574,7 +4726,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ForgetNode) GetNode() string {
@@ -4595,7 +4747,7 @@ type PlaceReplica struct {
 
 func (x *PlaceReplica) Reset() {
 	*x = PlaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4607,7 +4759,7 @@ func (x *PlaceReplica) String() string {
 func (*PlaceReplica) ProtoMessage() {}
 
 func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[49]
+	mi := &file_spex_state_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4620,7 +4772,7 @@ func (x *PlaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceReplica.ProtoReflect.Descriptor instead.
 func (*PlaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PlaceReplica) GetShard() uint32 {
@@ -4649,7 +4801,7 @@ type UnplaceReplica struct {
 
 func (x *UnplaceReplica) Reset() {
 	*x = UnplaceReplica{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4661,7 +4813,7 @@ func (x *UnplaceReplica) String() string {
 func (*UnplaceReplica) ProtoMessage() {}
 
 func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[50]
+	mi := &file_spex_state_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4674,7 +4826,7 @@ func (x *UnplaceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnplaceReplica.ProtoReflect.Descriptor instead.
 func (*UnplaceReplica) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *UnplaceReplica) GetShard() uint32 {
@@ -4705,7 +4857,7 @@ type SetPlacement struct {
 
 func (x *SetPlacement) Reset() {
 	*x = SetPlacement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4717,7 +4869,7 @@ func (x *SetPlacement) String() string {
 func (*SetPlacement) ProtoMessage() {}
 
 func (x *SetPlacement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[51]
+	mi := &file_spex_state_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4730,7 +4882,7 @@ func (x *SetPlacement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
 func (*SetPlacement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetPlacement) GetPaused() bool {
@@ -4766,7 +4918,7 @@ type ApplySpecification struct {
 
 func (x *ApplySpecification) Reset() {
 	*x = ApplySpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4778,7 +4930,7 @@ func (x *ApplySpecification) String() string {
 func (*ApplySpecification) ProtoMessage() {}
 
 func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[52]
+	mi := &file_spex_state_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4791,7 +4943,7 @@ func (x *ApplySpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplySpecification.ProtoReflect.Descriptor instead.
 func (*ApplySpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ApplySpecification) GetNamespace() string {
@@ -4826,7 +4978,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4838,7 +4990,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[53]
+	mi := &file_spex_state_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4851,7 +5003,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -4876,7 +5028,7 @@ type IntroduceSpecification struct {
 
 func (x *IntroduceSpecification) Reset() {
 	*x = IntroduceSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4888,7 +5040,7 @@ func (x *IntroduceSpecification) String() string {
 func (*IntroduceSpecification) ProtoMessage() {}
 
 func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[54]
+	mi := &file_spex_state_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4901,7 +5053,7 @@ func (x *IntroduceSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceSpecification.ProtoReflect.Descriptor instead.
 func (*IntroduceSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *IntroduceSpecification) GetNamespace() string {
@@ -4940,7 +5092,7 @@ type Introduction struct {
 
 func (x *Introduction) Reset() {
 	*x = Introduction{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4952,7 +5104,7 @@ func (x *Introduction) String() string {
 func (*Introduction) ProtoMessage() {}
 
 func (x *Introduction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[55]
+	mi := &file_spex_state_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4965,7 +5117,7 @@ func (x *Introduction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Introduction.ProtoReflect.Descriptor instead.
 func (*Introduction) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Introduction) GetSpecification() *v1.Specification {
@@ -5006,7 +5158,7 @@ type DeleteSpecification struct {
 
 func (x *DeleteSpecification) Reset() {
 	*x = DeleteSpecification{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5018,7 +5170,7 @@ func (x *DeleteSpecification) String() string {
 func (*DeleteSpecification) ProtoMessage() {}
 
 func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[56]
+	mi := &file_spex_state_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5031,7 +5183,7 @@ func (x *DeleteSpecification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSpecification.ProtoReflect.Descriptor instead.
 func (*DeleteSpecification) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeleteSpecification) GetNamespace() string {
@@ -5061,7 +5213,7 @@ type ImportModel struct {
 
 func (x *ImportModel) Reset() {
 	*x = ImportModel{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5073,7 +5225,7 @@ func (x *ImportModel) String() string {
 func (*ImportModel) ProtoMessage() {}
 
 func (x *ImportModel) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[57]
+	mi := &file_spex_state_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5086,7 +5238,7 @@ func (x *ImportModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportModel.ProtoReflect.Descriptor instead.
 func (*ImportModel) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ImportModel) GetNamespace() string {
@@ -5130,7 +5282,7 @@ type ModelImport struct {
 
 func (x *ModelImport) Reset() {
 	*x = ModelImport{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5142,7 +5294,7 @@ func (x *ModelImport) String() string {
 func (*ModelImport) ProtoMessage() {}
 
 func (x *ModelImport) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[58]
+	mi := &file_spex_state_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5155,7 +5307,7 @@ func (x *ModelImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelImport.ProtoReflect.Descriptor instead.
 func (*ModelImport) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ModelImport) GetTransitions() []*v1.Transition {
@@ -5226,7 +5378,7 @@ type AcceptDeviations struct {
 
 func (x *AcceptDeviations) Reset() {
 	*x = AcceptDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5238,7 +5390,7 @@ func (x *AcceptDeviations) String() string {
 func (*AcceptDeviations) ProtoMessage() {}
 
 func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[59]
+	mi := &file_spex_state_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5251,7 +5403,7 @@ func (x *AcceptDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptDeviations.ProtoReflect.Descriptor instead.
 func (*AcceptDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *AcceptDeviations) GetSpec() *SpecKey {
@@ -5310,7 +5462,7 @@ type RejectDeviations struct {
 
 func (x *RejectDeviations) Reset() {
 	*x = RejectDeviations{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5322,7 +5474,7 @@ func (x *RejectDeviations) String() string {
 func (*RejectDeviations) ProtoMessage() {}
 
 func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[60]
+	mi := &file_spex_state_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5335,7 +5487,7 @@ func (x *RejectDeviations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectDeviations.ProtoReflect.Descriptor instead.
 func (*RejectDeviations) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RejectDeviations) GetSpec() *SpecKey {
@@ -5377,7 +5529,7 @@ type WithdrawAcceptances struct {
 
 func (x *WithdrawAcceptances) Reset() {
 	*x = WithdrawAcceptances{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5389,7 +5541,7 @@ func (x *WithdrawAcceptances) String() string {
 func (*WithdrawAcceptances) ProtoMessage() {}
 
 func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[61]
+	mi := &file_spex_state_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5402,7 +5554,7 @@ func (x *WithdrawAcceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawAcceptances.ProtoReflect.Descriptor instead.
 func (*WithdrawAcceptances) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *WithdrawAcceptances) GetSpec() *SpecKey {
@@ -5430,7 +5582,7 @@ type ChangeModelMode struct {
 
 func (x *ChangeModelMode) Reset() {
 	*x = ChangeModelMode{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5442,7 +5594,7 @@ func (x *ChangeModelMode) String() string {
 func (*ChangeModelMode) ProtoMessage() {}
 
 func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[62]
+	mi := &file_spex_state_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5455,7 +5607,7 @@ func (x *ChangeModelMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeModelMode.ProtoReflect.Descriptor instead.
 func (*ChangeModelMode) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ChangeModelMode) GetSpec() *SpecKey {
@@ -5506,7 +5658,7 @@ type FinishSeal struct {
 
 func (x *FinishSeal) Reset() {
 	*x = FinishSeal{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5518,7 +5670,7 @@ func (x *FinishSeal) String() string {
 func (*FinishSeal) ProtoMessage() {}
 
 func (x *FinishSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[63]
+	mi := &file_spex_state_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5531,7 +5683,7 @@ func (x *FinishSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishSeal.ProtoReflect.Descriptor instead.
 func (*FinishSeal) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FinishSeal) GetSpec() *SpecKey {
@@ -5571,7 +5723,7 @@ type ReportShard struct {
 
 func (x *ReportShard) Reset() {
 	*x = ReportShard{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5583,7 +5735,7 @@ func (x *ReportShard) String() string {
 func (*ReportShard) ProtoMessage() {}
 
 func (x *ReportShard) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[64]
+	mi := &file_spex_state_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5596,7 +5748,7 @@ func (x *ReportShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShard.ProtoReflect.Descriptor instead.
 func (*ReportShard) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReportShard) GetShard() uint32 {
@@ -5646,7 +5798,7 @@ type ModelAcknowledgement struct {
 
 func (x *ModelAcknowledgement) Reset() {
 	*x = ModelAcknowledgement{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5658,7 +5810,7 @@ func (x *ModelAcknowledgement) String() string {
 func (*ModelAcknowledgement) ProtoMessage() {}
 
 func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[65]
+	mi := &file_spex_state_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5671,7 +5823,7 @@ func (x *ModelAcknowledgement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelAcknowledgement.ProtoReflect.Descriptor instead.
 func (*ModelAcknowledgement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ModelAcknowledgement) GetSpec() *SpecKey {
@@ -5702,7 +5854,7 @@ type JudgeDeviation struct {
 
 func (x *JudgeDeviation) Reset() {
 	*x = JudgeDeviation{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5714,7 +5866,7 @@ func (x *JudgeDeviation) String() string {
 func (*JudgeDeviation) ProtoMessage() {}
 
 func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[66]
+	mi := &file_spex_state_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5727,7 +5879,7 @@ func (x *JudgeDeviation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeDeviation.ProtoReflect.Descriptor instead.
 func (*JudgeDeviation) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JudgeDeviation) GetSpec() *SpecKey {
@@ -5770,7 +5922,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5782,7 +5934,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[67]
+	mi := &file_spex_state_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5795,7 +5947,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Token) GetId() string {
@@ -5857,7 +6009,7 @@ type PutToken struct {
 
 func (x *PutToken) Reset() {
 	*x = PutToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5869,7 +6021,7 @@ func (x *PutToken) String() string {
 func (*PutToken) ProtoMessage() {}
 
 func (x *PutToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[68]
+	mi := &file_spex_state_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5882,7 +6034,7 @@ func (x *PutToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutToken.ProtoReflect.Descriptor instead.
 func (*PutToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PutToken) GetToken() *Token {
@@ -5901,7 +6053,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5913,7 +6065,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[69]
+	mi := &file_spex_state_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5926,7 +6078,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -5952,7 +6104,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5964,7 +6116,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[70]
+	mi := &file_spex_state_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5977,7 +6129,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Change) GetTime() int64 {
@@ -6051,7 +6203,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6063,7 +6215,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[71]
+	mi := &file_spex_state_v1_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6076,7 +6228,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{71}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Restore) GetRevision() uint64 {
@@ -6140,7 +6292,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6152,7 +6304,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[72]
+	mi := &file_spex_state_v1_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6165,7 +6317,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{72}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *EndRestore) GetRevision() uint64 {
@@ -6195,7 +6347,7 @@ type RestoreRecords struct {
 
 func (x *RestoreRecords) Reset() {
 	*x = RestoreRecords{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6207,7 +6359,7 @@ func (x *RestoreRecords) String() string {
 func (*RestoreRecords) ProtoMessage() {}
 
 func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[73]
+	mi := &file_spex_state_v1_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6220,7 +6372,7 @@ func (x *RestoreRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRecords.ProtoReflect.Descriptor instead.
 func (*RestoreRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{73}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RestoreRecords) GetRevision() uint64 {
@@ -6250,7 +6402,7 @@ type Backup struct {
 
 func (x *Backup) Reset() {
 	*x = Backup{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6262,7 +6414,7 @@ func (x *Backup) String() string {
 func (*Backup) ProtoMessage() {}
 
 func (x *Backup) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[74]
+	mi := &file_spex_state_v1_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6275,7 +6427,7 @@ func (x *Backup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backup.ProtoReflect.Descriptor instead.
 func (*Backup) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{74}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Backup) GetTimeUnixNano() int64 {
@@ -6313,7 +6465,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6325,7 +6477,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[75]
+	mi := &file_spex_state_v1_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6338,7 +6490,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{75}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Note) GetName() string {
@@ -6378,7 +6530,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6390,7 +6542,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[76]
+	mi := &file_spex_state_v1_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6403,7 +6555,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{76}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Erasure) GetNumber() uint64 {
@@ -6445,7 +6597,7 @@ type ErasedInstance struct {
 
 func (x *ErasedInstance) Reset() {
 	*x = ErasedInstance{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6457,7 +6609,7 @@ func (x *ErasedInstance) String() string {
 func (*ErasedInstance) ProtoMessage() {}
 
 func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[77]
+	mi := &file_spex_state_v1_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6470,7 +6622,7 @@ func (x *ErasedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedInstance.ProtoReflect.Descriptor instead.
 func (*ErasedInstance) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{77}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ErasedInstance) GetId() string {
@@ -6497,7 +6649,7 @@ type SetShards struct {
 
 func (x *SetShards) Reset() {
 	*x = SetShards{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6509,7 +6661,7 @@ func (x *SetShards) String() string {
 func (*SetShards) ProtoMessage() {}
 
 func (x *SetShards) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[78]
+	mi := &file_spex_state_v1_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6522,7 +6674,7 @@ func (x *SetShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetShards.ProtoReflect.Descriptor instead.
 func (*SetShards) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{78}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SetShards) GetShards() uint32 {
@@ -6554,7 +6706,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6566,7 +6718,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_command_proto_msgTypes[79]
+	mi := &file_spex_state_v1_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6579,7 +6731,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{79}
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Split) GetParent() uint32 {
@@ -6646,7 +6798,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xca\x1e\n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\x83\x1f\n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
 	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12)\n" +
@@ -6712,11 +6864,12 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\ffinish_split\x18\xa3\x06 \x01(\v2\x14.spex.state.v1.SplitH\x00R\vfinishSplit\x12B\n" +
 	"\x0fbegin_migration\x18\x89\x04 \x01(\v2\x16.spex.state.v1.SpecKeyH\x00R\x0ebeginMigration\x12I\n" +
 	"\x0fmark_deviations\x18\x84\a \x01(\v2\x1d.spex.state.v1.MarkDeviationsH\x00R\x0emarkDeviations\x12F\n" +
-	"\x0eset_watermarks\x18\xac\a \x01(\v2\x1c.spex.state.v1.SetWatermarksH\x00R\rsetWatermarksB\x06\n" +
+	"\x0eset_watermarks\x18\xac\a \x01(\v2\x1c.spex.state.v1.SetWatermarksH\x00R\rsetWatermarks\x127\n" +
+	"\bset_memo\x18\xad\a \x01(\v2\x19.spex.state.v1.SourceMemoH\x00R\asetMemoB\x06\n" +
 	"\x04kind\"m\n" +
 	"\rSetWatermarks\x12*\n" +
 	"\x03set\x18\x01 \x03(\v2\x18.spex.state.v1.WatermarkR\x03set\x120\n" +
-	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\xeb\x01\n" +
+	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\xfc\x02\n" +
 	"\tWatermark\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x16\n" +
@@ -6727,7 +6880,24 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04time\x18\x06 \x01(\x03R\x04time\x12\x18\n" +
 	"\askipped\x18\a \x01(\x04R\askipped\x12\x12\n" +
 	"\x04gaps\x18\b \x01(\x04R\x04gaps\x12\x1b\n" +
-	"\tlost_time\x18\t \x01(\x03R\blostTime\"G\n" +
+	"\tlost_time\x18\t \x01(\x03R\blostTime\x12\x19\n" +
+	"\bgap_time\x18\n" +
+	" \x01(\x03R\agapTime\x12\x1f\n" +
+	"\vskipped_run\x18\v \x01(\x04R\n" +
+	"skippedRun\x12\x17\n" +
+	"\agap_run\x18\f \x01(\x04R\x06gapRun\x12\x1b\n" +
+	"\twaits_for\x18\r \x01(\tR\bwaitsFor\x12\x1d\n" +
+	"\n" +
+	"gap_reason\x18\x0e \x01(\tR\tgapReason\"\xb4\x01\n" +
+	"\n" +
+	"SourceMemo\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x14\n" +
+	"\x05specs\x18\x04 \x03(\tR\x05specs\x12\x1a\n" +
+	"\brevision\x18\x05 \x01(\x04R\brevision\x12\x18\n" +
+	"\acontent\x18\x06 \x01(\fR\acontent\x12\x12\n" +
+	"\x04time\x18\a \x01(\x03R\x04time\"G\n" +
 	"\x0eMarkDeviations\x125\n" +
 	"\tdecisions\x18\x01 \x03(\v2\x17.spex.state.v1.DecisionR\tdecisions\"\x90\x02\n" +
 	"\bDecision\x12\x1c\n" +
@@ -7184,7 +7354,7 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
@@ -7193,240 +7363,242 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(*Command)(nil),                // 4: spex.state.v1.Command
 	(*SetWatermarks)(nil),          // 5: spex.state.v1.SetWatermarks
 	(*Watermark)(nil),              // 6: spex.state.v1.Watermark
-	(*MarkDeviations)(nil),         // 7: spex.state.v1.MarkDeviations
-	(*Decision)(nil),               // 8: spex.state.v1.Decision
-	(*MigrateInstances)(nil),       // 9: spex.state.v1.MigrateInstances
-	(*MigratedInstance)(nil),       // 10: spex.state.v1.MigratedInstance
-	(*Lead)(nil),                   // 11: spex.state.v1.Lead
-	(*StageChunk)(nil),             // 12: spex.state.v1.StageChunk
-	(*Payload)(nil),                // 13: spex.state.v1.Payload
-	(*Key)(nil),                    // 14: spex.state.v1.Key
-	(*InitInstance)(nil),           // 15: spex.state.v1.InitInstance
-	(*Step)(nil),                   // 16: spex.state.v1.Step
-	(*Observation)(nil),            // 17: spex.state.v1.Observation
-	(*PastPart)(nil),               // 18: spex.state.v1.PastPart
-	(*PastRow)(nil),                // 19: spex.state.v1.PastRow
-	(*EndHold)(nil),                // 20: spex.state.v1.EndHold
-	(*MockInstance)(nil),           // 21: spex.state.v1.MockInstance
-	(*StepRef)(nil),                // 22: spex.state.v1.StepRef
-	(*RecordVerdict)(nil),          // 23: spex.state.v1.RecordVerdict
-	(*FireTimeout)(nil),            // 24: spex.state.v1.FireTimeout
-	(*PruneInstance)(nil),          // 25: spex.state.v1.PruneInstance
-	(*DeleteInstance)(nil),         // 26: spex.state.v1.DeleteInstance
-	(*SpecKey)(nil),                // 27: spex.state.v1.SpecKey
-	(*VersionedTransition)(nil),    // 28: spex.state.v1.VersionedTransition
-	(*ModelContent)(nil),           // 29: spex.state.v1.ModelContent
-	(*SpecificationContent)(nil),   // 30: spex.state.v1.SpecificationContent
-	(*FrontierTable)(nil),          // 31: spex.state.v1.FrontierTable
-	(*FrontierPlace)(nil),          // 32: spex.state.v1.FrontierPlace
-	(*InstallSpecification)(nil),   // 33: spex.state.v1.InstallSpecification
-	(*ExtendModel)(nil),            // 34: spex.state.v1.ExtendModel
-	(*SetModelMode)(nil),           // 35: spex.state.v1.SetModelMode
-	(*SetRetention)(nil),           // 36: spex.state.v1.SetRetention
-	(*DropSpecification)(nil),      // 37: spex.state.v1.DropSpecification
-	(*AcknowledgeOutbox)(nil),      // 38: spex.state.v1.AcknowledgeOutbox
-	(*OutboxItem)(nil),             // 39: spex.state.v1.OutboxItem
-	(*Deviation)(nil),              // 40: spex.state.v1.Deviation
-	(*FormCluster)(nil),            // 41: spex.state.v1.FormCluster
-	(*Settings)(nil),               // 42: spex.state.v1.Settings
-	(*ChangeSettings)(nil),         // 43: spex.state.v1.ChangeSettings
-	(*RetireSpecification)(nil),    // 44: spex.state.v1.RetireSpecification
-	(*SlotRange)(nil),              // 45: spex.state.v1.SlotRange
-	(*Node)(nil),                   // 46: spex.state.v1.Node
-	(*ShardPlacement)(nil),         // 47: spex.state.v1.ShardPlacement
-	(*RegisterNode)(nil),           // 48: spex.state.v1.RegisterNode
-	(*MarkShardFormed)(nil),        // 49: spex.state.v1.MarkShardFormed
-	(*SetNodeState)(nil),           // 50: spex.state.v1.SetNodeState
-	(*ForgetNode)(nil),             // 51: spex.state.v1.ForgetNode
-	(*PlaceReplica)(nil),           // 52: spex.state.v1.PlaceReplica
-	(*UnplaceReplica)(nil),         // 53: spex.state.v1.UnplaceReplica
-	(*SetPlacement)(nil),           // 54: spex.state.v1.SetPlacement
-	(*ApplySpecification)(nil),     // 55: spex.state.v1.ApplySpecification
-	(*RaiseFeatureLevel)(nil),      // 56: spex.state.v1.RaiseFeatureLevel
-	(*IntroduceSpecification)(nil), // 57: spex.state.v1.IntroduceSpecification
-	(*Introduction)(nil),           // 58: spex.state.v1.Introduction
-	(*DeleteSpecification)(nil),    // 59: spex.state.v1.DeleteSpecification
-	(*ImportModel)(nil),            // 60: spex.state.v1.ImportModel
-	(*ModelImport)(nil),            // 61: spex.state.v1.ModelImport
-	(*AcceptDeviations)(nil),       // 62: spex.state.v1.AcceptDeviations
-	(*RejectDeviations)(nil),       // 63: spex.state.v1.RejectDeviations
-	(*WithdrawAcceptances)(nil),    // 64: spex.state.v1.WithdrawAcceptances
-	(*ChangeModelMode)(nil),        // 65: spex.state.v1.ChangeModelMode
-	(*FinishSeal)(nil),             // 66: spex.state.v1.FinishSeal
-	(*ReportShard)(nil),            // 67: spex.state.v1.ReportShard
-	(*ModelAcknowledgement)(nil),   // 68: spex.state.v1.ModelAcknowledgement
-	(*JudgeDeviation)(nil),         // 69: spex.state.v1.JudgeDeviation
-	(*Token)(nil),                  // 70: spex.state.v1.Token
-	(*PutToken)(nil),               // 71: spex.state.v1.PutToken
-	(*RevokeToken)(nil),            // 72: spex.state.v1.RevokeToken
-	(*Change)(nil),                 // 73: spex.state.v1.Change
-	(*Restore)(nil),                // 74: spex.state.v1.Restore
-	(*EndRestore)(nil),             // 75: spex.state.v1.EndRestore
-	(*RestoreRecords)(nil),         // 76: spex.state.v1.RestoreRecords
-	(*Backup)(nil),                 // 77: spex.state.v1.Backup
-	(*Note)(nil),                   // 78: spex.state.v1.Note
-	(*Erasure)(nil),                // 79: spex.state.v1.Erasure
-	(*ErasedInstance)(nil),         // 80: spex.state.v1.ErasedInstance
-	(*SetShards)(nil),              // 81: spex.state.v1.SetShards
-	(*Split)(nil),                  // 82: spex.state.v1.Split
-	nil,                            // 83: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 84: spex.state.v1.MockInstance.MetaEntry
-	(*v1.Position)(nil),            // 85: spex.types.v1.Position
-	(*v1.Reading)(nil),             // 86: spex.types.v1.Reading
-	(*v1.Once)(nil),                // 87: spex.types.v1.Once
-	(*v1.Judgement)(nil),           // 88: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 89: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 90: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 91: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 92: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 93: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 94: spex.types.v1.Grant
+	(*SourceMemo)(nil),             // 7: spex.state.v1.SourceMemo
+	(*MarkDeviations)(nil),         // 8: spex.state.v1.MarkDeviations
+	(*Decision)(nil),               // 9: spex.state.v1.Decision
+	(*MigrateInstances)(nil),       // 10: spex.state.v1.MigrateInstances
+	(*MigratedInstance)(nil),       // 11: spex.state.v1.MigratedInstance
+	(*Lead)(nil),                   // 12: spex.state.v1.Lead
+	(*StageChunk)(nil),             // 13: spex.state.v1.StageChunk
+	(*Payload)(nil),                // 14: spex.state.v1.Payload
+	(*Key)(nil),                    // 15: spex.state.v1.Key
+	(*InitInstance)(nil),           // 16: spex.state.v1.InitInstance
+	(*Step)(nil),                   // 17: spex.state.v1.Step
+	(*Observation)(nil),            // 18: spex.state.v1.Observation
+	(*PastPart)(nil),               // 19: spex.state.v1.PastPart
+	(*PastRow)(nil),                // 20: spex.state.v1.PastRow
+	(*EndHold)(nil),                // 21: spex.state.v1.EndHold
+	(*MockInstance)(nil),           // 22: spex.state.v1.MockInstance
+	(*StepRef)(nil),                // 23: spex.state.v1.StepRef
+	(*RecordVerdict)(nil),          // 24: spex.state.v1.RecordVerdict
+	(*FireTimeout)(nil),            // 25: spex.state.v1.FireTimeout
+	(*PruneInstance)(nil),          // 26: spex.state.v1.PruneInstance
+	(*DeleteInstance)(nil),         // 27: spex.state.v1.DeleteInstance
+	(*SpecKey)(nil),                // 28: spex.state.v1.SpecKey
+	(*VersionedTransition)(nil),    // 29: spex.state.v1.VersionedTransition
+	(*ModelContent)(nil),           // 30: spex.state.v1.ModelContent
+	(*SpecificationContent)(nil),   // 31: spex.state.v1.SpecificationContent
+	(*FrontierTable)(nil),          // 32: spex.state.v1.FrontierTable
+	(*FrontierPlace)(nil),          // 33: spex.state.v1.FrontierPlace
+	(*InstallSpecification)(nil),   // 34: spex.state.v1.InstallSpecification
+	(*ExtendModel)(nil),            // 35: spex.state.v1.ExtendModel
+	(*SetModelMode)(nil),           // 36: spex.state.v1.SetModelMode
+	(*SetRetention)(nil),           // 37: spex.state.v1.SetRetention
+	(*DropSpecification)(nil),      // 38: spex.state.v1.DropSpecification
+	(*AcknowledgeOutbox)(nil),      // 39: spex.state.v1.AcknowledgeOutbox
+	(*OutboxItem)(nil),             // 40: spex.state.v1.OutboxItem
+	(*Deviation)(nil),              // 41: spex.state.v1.Deviation
+	(*FormCluster)(nil),            // 42: spex.state.v1.FormCluster
+	(*Settings)(nil),               // 43: spex.state.v1.Settings
+	(*ChangeSettings)(nil),         // 44: spex.state.v1.ChangeSettings
+	(*RetireSpecification)(nil),    // 45: spex.state.v1.RetireSpecification
+	(*SlotRange)(nil),              // 46: spex.state.v1.SlotRange
+	(*Node)(nil),                   // 47: spex.state.v1.Node
+	(*ShardPlacement)(nil),         // 48: spex.state.v1.ShardPlacement
+	(*RegisterNode)(nil),           // 49: spex.state.v1.RegisterNode
+	(*MarkShardFormed)(nil),        // 50: spex.state.v1.MarkShardFormed
+	(*SetNodeState)(nil),           // 51: spex.state.v1.SetNodeState
+	(*ForgetNode)(nil),             // 52: spex.state.v1.ForgetNode
+	(*PlaceReplica)(nil),           // 53: spex.state.v1.PlaceReplica
+	(*UnplaceReplica)(nil),         // 54: spex.state.v1.UnplaceReplica
+	(*SetPlacement)(nil),           // 55: spex.state.v1.SetPlacement
+	(*ApplySpecification)(nil),     // 56: spex.state.v1.ApplySpecification
+	(*RaiseFeatureLevel)(nil),      // 57: spex.state.v1.RaiseFeatureLevel
+	(*IntroduceSpecification)(nil), // 58: spex.state.v1.IntroduceSpecification
+	(*Introduction)(nil),           // 59: spex.state.v1.Introduction
+	(*DeleteSpecification)(nil),    // 60: spex.state.v1.DeleteSpecification
+	(*ImportModel)(nil),            // 61: spex.state.v1.ImportModel
+	(*ModelImport)(nil),            // 62: spex.state.v1.ModelImport
+	(*AcceptDeviations)(nil),       // 63: spex.state.v1.AcceptDeviations
+	(*RejectDeviations)(nil),       // 64: spex.state.v1.RejectDeviations
+	(*WithdrawAcceptances)(nil),    // 65: spex.state.v1.WithdrawAcceptances
+	(*ChangeModelMode)(nil),        // 66: spex.state.v1.ChangeModelMode
+	(*FinishSeal)(nil),             // 67: spex.state.v1.FinishSeal
+	(*ReportShard)(nil),            // 68: spex.state.v1.ReportShard
+	(*ModelAcknowledgement)(nil),   // 69: spex.state.v1.ModelAcknowledgement
+	(*JudgeDeviation)(nil),         // 70: spex.state.v1.JudgeDeviation
+	(*Token)(nil),                  // 71: spex.state.v1.Token
+	(*PutToken)(nil),               // 72: spex.state.v1.PutToken
+	(*RevokeToken)(nil),            // 73: spex.state.v1.RevokeToken
+	(*Change)(nil),                 // 74: spex.state.v1.Change
+	(*Restore)(nil),                // 75: spex.state.v1.Restore
+	(*EndRestore)(nil),             // 76: spex.state.v1.EndRestore
+	(*RestoreRecords)(nil),         // 77: spex.state.v1.RestoreRecords
+	(*Backup)(nil),                 // 78: spex.state.v1.Backup
+	(*Note)(nil),                   // 79: spex.state.v1.Note
+	(*Erasure)(nil),                // 80: spex.state.v1.Erasure
+	(*ErasedInstance)(nil),         // 81: spex.state.v1.ErasedInstance
+	(*SetShards)(nil),              // 82: spex.state.v1.SetShards
+	(*Split)(nil),                  // 83: spex.state.v1.Split
+	nil,                            // 84: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 85: spex.state.v1.MockInstance.MetaEntry
+	(*v1.Position)(nil),            // 86: spex.types.v1.Position
+	(*v1.Reading)(nil),             // 87: spex.types.v1.Reading
+	(*v1.Once)(nil),                // 88: spex.types.v1.Once
+	(*v1.Judgement)(nil),           // 89: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 90: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 91: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 92: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 93: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 94: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 95: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
-	11,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
-	12,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
-	76,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
-	79,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
-	15,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
-	16,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
-	23,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
-	26,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
-	33,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
-	34,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
-	35,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
-	38,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
-	21,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
-	24,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
-	25,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
-	36,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
-	37,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
-	20,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
-	74,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
-	9,   // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
-	82,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
-	41,  // 22: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	48,  // 23: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	49,  // 24: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	55,  // 25: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	59,  // 26: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	60,  // 27: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	65,  // 28: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	67,  // 29: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	69,  // 30: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	62,  // 31: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	63,  // 32: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	64,  // 33: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	43,  // 34: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	44,  // 35: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	50,  // 36: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	51,  // 37: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	52,  // 38: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	53,  // 39: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	54,  // 40: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	56,  // 41: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	57,  // 42: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	66,  // 43: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	71,  // 44: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	72,  // 45: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	74,  // 46: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	75,  // 47: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	77,  // 48: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	78,  // 49: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	81,  // 50: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
-	82,  // 51: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
-	82,  // 52: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
-	27,  // 53: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
-	7,   // 54: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
+	12,  // 1: spex.state.v1.Command.lead:type_name -> spex.state.v1.Lead
+	13,  // 2: spex.state.v1.Command.stage_chunk:type_name -> spex.state.v1.StageChunk
+	77,  // 3: spex.state.v1.Command.restore_records:type_name -> spex.state.v1.RestoreRecords
+	80,  // 4: spex.state.v1.Command.erase:type_name -> spex.state.v1.Erasure
+	16,  // 5: spex.state.v1.Command.init_instance:type_name -> spex.state.v1.InitInstance
+	17,  // 6: spex.state.v1.Command.step:type_name -> spex.state.v1.Step
+	24,  // 7: spex.state.v1.Command.record_verdict:type_name -> spex.state.v1.RecordVerdict
+	27,  // 8: spex.state.v1.Command.delete_instance:type_name -> spex.state.v1.DeleteInstance
+	34,  // 9: spex.state.v1.Command.install_specification:type_name -> spex.state.v1.InstallSpecification
+	35,  // 10: spex.state.v1.Command.extend_model:type_name -> spex.state.v1.ExtendModel
+	36,  // 11: spex.state.v1.Command.set_model_mode:type_name -> spex.state.v1.SetModelMode
+	39,  // 12: spex.state.v1.Command.acknowledge_outbox:type_name -> spex.state.v1.AcknowledgeOutbox
+	22,  // 13: spex.state.v1.Command.mock_instance:type_name -> spex.state.v1.MockInstance
+	25,  // 14: spex.state.v1.Command.fire_timeout:type_name -> spex.state.v1.FireTimeout
+	26,  // 15: spex.state.v1.Command.prune_instance:type_name -> spex.state.v1.PruneInstance
+	37,  // 16: spex.state.v1.Command.set_retention:type_name -> spex.state.v1.SetRetention
+	38,  // 17: spex.state.v1.Command.drop_specification:type_name -> spex.state.v1.DropSpecification
+	21,  // 18: spex.state.v1.Command.end_hold:type_name -> spex.state.v1.EndHold
+	75,  // 19: spex.state.v1.Command.follow_restore:type_name -> spex.state.v1.Restore
+	10,  // 20: spex.state.v1.Command.migrate_instances:type_name -> spex.state.v1.MigrateInstances
+	83,  // 21: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
+	42,  // 22: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	49,  // 23: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	50,  // 24: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	56,  // 25: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	60,  // 26: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	61,  // 27: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	66,  // 28: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	68,  // 29: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	70,  // 30: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	63,  // 31: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	64,  // 32: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	65,  // 33: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	44,  // 34: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	45,  // 35: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	51,  // 36: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	52,  // 37: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	53,  // 38: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	54,  // 39: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	55,  // 40: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	57,  // 41: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	58,  // 42: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	67,  // 43: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	72,  // 44: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	73,  // 45: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	75,  // 46: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	76,  // 47: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	78,  // 48: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	79,  // 49: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	82,  // 50: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	83,  // 51: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	83,  // 52: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	28,  // 53: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	8,   // 54: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
 	5,   // 55: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
-	6,   // 56: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
-	6,   // 57: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
-	8,   // 58: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
-	27,  // 59: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
-	10,  // 60: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
-	14,  // 61: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	83,  // 62: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	14,  // 63: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	17,  // 64: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
-	2,   // 65: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	85,  // 66: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	85,  // 67: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	86,  // 68: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
-	18,  // 69: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
-	87,  // 70: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
-	19,  // 71: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
-	14,  // 72: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	14,  // 73: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	84,  // 74: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	14,  // 75: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	22,  // 76: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	88,  // 77: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	22,  // 78: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	22,  // 79: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	14,  // 80: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	89,  // 81: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	28,  // 82: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	89,  // 83: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	90,  // 84: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	29,  // 85: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	31,  // 86: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	32,  // 87: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	27,  // 88: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 89: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	91,  // 90: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	27,  // 91: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 92: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	27,  // 93: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	91,  // 94: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	27,  // 95: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	27,  // 96: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	89,  // 97: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	40,  // 98: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	92,  // 99: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	22,  // 100: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	46,  // 101: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	47,  // 102: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	45,  // 103: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	42,  // 104: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	27,  // 105: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	46,  // 106: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 107: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	13,  // 108: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	13,  // 109: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	90,  // 110: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	89,  // 111: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	89,  // 112: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	13,  // 113: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	89,  // 114: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	89,  // 115: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	89,  // 116: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	27,  // 117: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	89,  // 118: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	27,  // 119: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	89,  // 120: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	27,  // 121: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	27,  // 122: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	91,  // 123: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	27,  // 124: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 125: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	39,  // 126: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	68,  // 127: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	27,  // 128: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	27,  // 129: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	27,  // 130: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	89,  // 131: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	93,  // 132: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	94,  // 133: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	70,  // 134: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 135: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	42,  // 136: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	13,  // 137: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	80,  // 138: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	139, // [139:139] is the sub-list for method output_type
-	139, // [139:139] is the sub-list for method input_type
-	139, // [139:139] is the sub-list for extension type_name
-	139, // [139:139] is the sub-list for extension extendee
-	0,   // [0:139] is the sub-list for field type_name
+	7,   // 56: spex.state.v1.Command.set_memo:type_name -> spex.state.v1.SourceMemo
+	6,   // 57: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
+	6,   // 58: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
+	9,   // 59: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
+	28,  // 60: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	11,  // 61: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	15,  // 62: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	84,  // 63: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	15,  // 64: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	18,  // 65: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
+	2,   // 66: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	86,  // 67: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	86,  // 68: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	87,  // 69: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	19,  // 70: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
+	88,  // 71: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
+	20,  // 72: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
+	15,  // 73: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	15,  // 74: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	85,  // 75: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	15,  // 76: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	23,  // 77: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	89,  // 78: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	23,  // 79: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	23,  // 80: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	15,  // 81: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	90,  // 82: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	29,  // 83: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	90,  // 84: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	91,  // 85: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	30,  // 86: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	32,  // 87: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	33,  // 88: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	28,  // 89: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	14,  // 90: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	92,  // 91: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	28,  // 92: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	14,  // 93: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	28,  // 94: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	92,  // 95: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	28,  // 96: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	28,  // 97: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	90,  // 98: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	41,  // 99: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	93,  // 100: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	23,  // 101: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	47,  // 102: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	48,  // 103: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	46,  // 104: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	43,  // 105: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	28,  // 106: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	47,  // 107: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 108: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	14,  // 109: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	14,  // 110: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	91,  // 111: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	90,  // 112: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	90,  // 113: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	14,  // 114: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	90,  // 115: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	90,  // 116: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	90,  // 117: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	28,  // 118: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	90,  // 119: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	28,  // 120: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	90,  // 121: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	28,  // 122: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	28,  // 123: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	92,  // 124: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	28,  // 125: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	14,  // 126: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	40,  // 127: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	69,  // 128: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	28,  // 129: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	28,  // 130: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	28,  // 131: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	90,  // 132: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	94,  // 133: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	95,  // 134: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	71,  // 135: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 136: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	43,  // 137: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	14,  // 138: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	81,  // 139: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	140, // [140:140] is the sub-list for method output_type
+	140, // [140:140] is the sub-list for method input_type
+	140, // [140:140] is the sub-list for extension type_name
+	140, // [140:140] is the sub-list for extension extendee
+	0,   // [0:140] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -7490,20 +7662,21 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_BeginMigration)(nil),
 		(*Command_MarkDeviations)(nil),
 		(*Command_SetWatermarks)(nil),
+		(*Command_SetMemo)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[10].OneofWrappers = []any{
+	file_spex_state_v1_command_proto_msgTypes[11].OneofWrappers = []any{
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
 	}
-	file_spex_state_v1_command_proto_msgTypes[40].OneofWrappers = []any{}
-	file_spex_state_v1_command_proto_msgTypes[51].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[41].OneofWrappers = []any{}
+	file_spex_state_v1_command_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   82,
+			NumMessages:   83,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

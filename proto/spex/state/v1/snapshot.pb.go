@@ -113,6 +113,7 @@ type Record struct {
 	//	*Record_Ledger
 	//	*Record_Decision
 	//	*Record_Watermark
+	//	*Record_Memo
 	Kind          isRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -425,6 +426,15 @@ func (x *Record) GetWatermark() *Watermark {
 	return nil
 }
 
+func (x *Record) GetMemo() *SourceMemo {
+	if x != nil {
+		if x, ok := x.Kind.(*Record_Memo); ok {
+			return x.Memo
+		}
+	}
+	return nil
+}
+
 type isRecord_Kind interface {
 	isRecord_Kind()
 }
@@ -549,6 +559,10 @@ type Record_Watermark struct {
 	Watermark *Watermark `protobuf:"bytes,940,opt,name=watermark,proto3,oneof"`
 }
 
+type Record_Memo struct {
+	Memo *SourceMemo `protobuf:"bytes,941,opt,name=memo,proto3,oneof"`
+}
+
 func (*Record_ShardHeader) isRecord_Kind() {}
 
 func (*Record_CatalogHeader) isRecord_Kind() {}
@@ -608,6 +622,8 @@ func (*Record_Ledger) isRecord_Kind() {}
 func (*Record_Decision) isRecord_Kind() {}
 
 func (*Record_Watermark) isRecord_Kind() {}
+
+func (*Record_Memo) isRecord_Kind() {}
 
 // LedgerRecord counts the reports that say the same.
 type LedgerRecord struct {
@@ -4781,7 +4797,7 @@ var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\xd8\r\n" +
+	"\x1cspex/state/v1/snapshot.proto\x12\rspex.state.v1\x1a\x1bspex/state/v1/command.proto\x1a\x19spex/types/v1/types.proto\"\x8a\x0e\n" +
 	"\x06Record\x12?\n" +
 	"\fshard_header\x18\x01 \x01(\v2\x1a.spex.state.v1.ShardHeaderH\x00R\vshardHeader\x12E\n" +
 	"\x0ecatalog_header\x18\x02 \x01(\v2\x1c.spex.state.v1.CatalogHeaderH\x00R\rcatalogHeader\x122\n" +
@@ -4815,7 +4831,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x06source\x18\xd8\x04 \x01(\v2\x1b.spex.state.v1.SourceRecordH\x00R\x06source\x126\n" +
 	"\x06ledger\x18\x84\a \x01(\v2\x1b.spex.state.v1.LedgerRecordH\x00R\x06ledger\x126\n" +
 	"\bdecision\x18\x85\a \x01(\v2\x17.spex.state.v1.DecisionH\x00R\bdecision\x129\n" +
-	"\twatermark\x18\xac\a \x01(\v2\x18.spex.state.v1.WatermarkH\x00R\twatermarkB\x06\n" +
+	"\twatermark\x18\xac\a \x01(\v2\x18.spex.state.v1.WatermarkH\x00R\twatermark\x120\n" +
+	"\x04memo\x18\xad\a \x01(\v2\x19.spex.state.v1.SourceMemoH\x00R\x04memoB\x06\n" +
 	"\x04kind\"\xc3\x03\n" +
 	"\fLedgerRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12-\n" +
@@ -5325,38 +5342,39 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*Note)(nil),                // 47: spex.state.v1.Note
 	(*Decision)(nil),            // 48: spex.state.v1.Decision
 	(*Watermark)(nil),           // 49: spex.state.v1.Watermark
-	(*SpecKey)(nil),             // 50: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),          // 51: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),       // 52: spex.types.v1.Transition
-	(*Restore)(nil),             // 53: spex.state.v1.Restore
-	(*Split)(nil),               // 54: spex.state.v1.Split
-	(*SlotRange)(nil),           // 55: spex.state.v1.SlotRange
-	(*Settings)(nil),            // 56: spex.state.v1.Settings
-	(*Backup)(nil),              // 57: spex.state.v1.Backup
-	(*v1.Specification)(nil),    // 58: spex.types.v1.Specification
-	(v1.ModelMode)(0),           // 59: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),       // 60: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),       // 61: spex.types.v1.RuleCounts
-	(*VersionedTransition)(nil), // 62: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),             // 63: spex.types.v1.Verdict
-	(*StepRef)(nil),             // 64: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),   // 65: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),     // 66: spex.types.v1.Consequences
-	(*Key)(nil),                 // 67: spex.state.v1.Key
-	(*v1.Position)(nil),         // 68: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),      // 69: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),             // 70: spex.state.v1.PastRow
-	(v1.LossReason)(0),          // 71: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),    // 72: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),        // 73: spex.types.v1.Judgement
-	(*v1.Origin)(nil),           // 74: spex.types.v1.Origin
-	(*v1.Finding)(nil),          // 75: spex.types.v1.Finding
-	(v1.StepKind)(0),            // 76: spex.types.v1.StepKind
-	(v1.Effect)(0),              // 77: spex.types.v1.Effect
-	(*Step)(nil),                // 78: spex.state.v1.Step
-	(v1.ModelEventKind)(0),      // 79: spex.types.v1.ModelEventKind
-	(NodeState)(0),              // 80: spex.state.v1.NodeState
-	(*Erasure)(nil),             // 81: spex.state.v1.Erasure
+	(*SourceMemo)(nil),          // 50: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),             // 51: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),          // 52: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),       // 53: spex.types.v1.Transition
+	(*Restore)(nil),             // 54: spex.state.v1.Restore
+	(*Split)(nil),               // 55: spex.state.v1.Split
+	(*SlotRange)(nil),           // 56: spex.state.v1.SlotRange
+	(*Settings)(nil),            // 57: spex.state.v1.Settings
+	(*Backup)(nil),              // 58: spex.state.v1.Backup
+	(*v1.Specification)(nil),    // 59: spex.types.v1.Specification
+	(v1.ModelMode)(0),           // 60: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),       // 61: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),       // 62: spex.types.v1.RuleCounts
+	(*VersionedTransition)(nil), // 63: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),             // 64: spex.types.v1.Verdict
+	(*StepRef)(nil),             // 65: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),   // 66: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),     // 67: spex.types.v1.Consequences
+	(*Key)(nil),                 // 68: spex.state.v1.Key
+	(*v1.Position)(nil),         // 69: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),      // 70: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),             // 71: spex.state.v1.PastRow
+	(v1.LossReason)(0),          // 72: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),    // 73: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),        // 74: spex.types.v1.Judgement
+	(*v1.Origin)(nil),           // 75: spex.types.v1.Origin
+	(*v1.Finding)(nil),          // 76: spex.types.v1.Finding
+	(v1.StepKind)(0),            // 77: spex.types.v1.StepKind
+	(v1.Effect)(0),              // 78: spex.types.v1.Effect
+	(*Step)(nil),                // 79: spex.state.v1.Step
+	(v1.ModelEventKind)(0),      // 80: spex.types.v1.ModelEventKind
+	(NodeState)(0),              // 81: spex.state.v1.NodeState
+	(*Erasure)(nil),             // 82: spex.state.v1.Erasure
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -5389,105 +5407,106 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
 	48,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
 	49,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	50,  // 30: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	51,  // 31: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	52,  // 32: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	33,  // 33: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	33,  // 34: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	53,  // 35: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	54,  // 36: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	54,  // 37: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	54,  // 38: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	55,  // 39: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	56,  // 40: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	53,  // 41: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	57,  // 42: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	54,  // 43: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	54,  // 44: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	50,  // 45: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	58,  // 46: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	59,  // 47: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	60,  // 48: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	7,   // 49: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	61,  // 50: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	0,   // 51: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	62,  // 52: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	52,  // 53: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	63,  // 54: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	64,  // 55: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	64,  // 56: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	65,  // 57: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	25,  // 58: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	66,  // 59: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	11,  // 60: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	52,  // 61: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	67,  // 62: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	50,  // 63: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	12,  // 64: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	25,  // 65: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	24,  // 66: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	19,  // 67: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	18,  // 68: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	15,  // 69: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	14,  // 70: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	68,  // 71: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	16,  // 72: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	15,  // 73: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	25,  // 74: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	52,  // 75: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	69,  // 76: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	22,  // 77: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	20,  // 78: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	21,  // 79: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	70,  // 80: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	23,  // 81: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	52,  // 82: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	71,  // 83: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	72,  // 84: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	52,  // 85: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	63,  // 86: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	73,  // 87: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	74,  // 88: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	75,  // 89: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	76,  // 90: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	26,  // 91: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	63,  // 92: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	77,  // 93: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	28,  // 94: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	64,  // 95: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	50,  // 96: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	52,  // 97: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	25,  // 98: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	67,  // 99: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	32,  // 100: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	78,  // 101: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	50,  // 102: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	64,  // 103: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	52,  // 104: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	73,  // 105: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	51,  // 106: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	59,  // 107: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	25,  // 108: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	65,  // 109: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	74,  // 110: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	24,  // 111: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	75,  // 112: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	50,  // 113: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	58,  // 114: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	50,  // 115: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	59,  // 116: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	52,  // 117: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	79,  // 118: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	52,  // 119: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	80,  // 120: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 121: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	50,  // 122: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	81,  // 123: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	124, // [124:124] is the sub-list for method output_type
-	124, // [124:124] is the sub-list for method input_type
-	124, // [124:124] is the sub-list for extension type_name
-	124, // [124:124] is the sub-list for extension extendee
-	0,   // [0:124] is the sub-list for field type_name
+	50,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	51,  // 31: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	52,  // 32: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	53,  // 33: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	33,  // 34: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	33,  // 35: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	54,  // 36: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	55,  // 37: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	55,  // 38: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	55,  // 39: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	56,  // 40: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	57,  // 41: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	54,  // 42: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	58,  // 43: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	55,  // 44: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	55,  // 45: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	51,  // 46: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	59,  // 47: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	60,  // 48: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	61,  // 49: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	7,   // 50: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	62,  // 51: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	0,   // 52: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	63,  // 53: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	53,  // 54: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	64,  // 55: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	65,  // 56: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	65,  // 57: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	66,  // 58: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	25,  // 59: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	67,  // 60: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	11,  // 61: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	53,  // 62: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	68,  // 63: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	51,  // 64: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	12,  // 65: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	25,  // 66: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	24,  // 67: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	19,  // 68: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	18,  // 69: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	15,  // 70: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	14,  // 71: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
+	69,  // 72: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	16,  // 73: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	15,  // 74: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	25,  // 75: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	53,  // 76: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	70,  // 77: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	22,  // 78: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	20,  // 79: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	21,  // 80: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	71,  // 81: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	23,  // 82: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	53,  // 83: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	72,  // 84: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	73,  // 85: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	53,  // 86: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	64,  // 87: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	74,  // 88: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	75,  // 89: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	76,  // 90: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	77,  // 91: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	26,  // 92: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	64,  // 93: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	78,  // 94: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	28,  // 95: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	65,  // 96: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	51,  // 97: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	53,  // 98: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	25,  // 99: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	68,  // 100: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	32,  // 101: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	79,  // 102: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	51,  // 103: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	65,  // 104: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	53,  // 105: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	74,  // 106: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	52,  // 107: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	60,  // 108: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	25,  // 109: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	66,  // 110: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	75,  // 111: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	24,  // 112: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	76,  // 113: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	51,  // 114: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	59,  // 115: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	51,  // 116: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	60,  // 117: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	53,  // 118: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	80,  // 119: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	53,  // 120: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	81,  // 121: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 122: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	51,  // 123: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	82,  // 124: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	125, // [125:125] is the sub-list for method output_type
+	125, // [125:125] is the sub-list for method input_type
+	125, // [125:125] is the sub-list for extension type_name
+	125, // [125:125] is the sub-list for extension extendee
+	0,   // [0:125] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -5527,6 +5546,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Ledger)(nil),
 		(*Record_Decision)(nil),
 		(*Record_Watermark)(nil),
+		(*Record_Memo)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
