@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -26,6 +27,10 @@ func Introduces(c fsm.Cluster) bool { return c.FeatureLevel >= feature.Introduce
 func CheckFeatures(c fsm.Cluster, s *typesv1.Specification) error {
 	if c.FeatureLevel < fsm.LevelRules && (len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0) {
 		return needsRules(c, fmt.Sprintf("the specification %q has rules, data, timeouts or a description", s.GetName()))
+	}
+	if c.FeatureLevel < feature.Stays && len(lookup.Stays(s)) > 0 {
+		return feature.Refusal(fmt.Sprintf("the specification %q has an action that keeps the state, a line with 'in'. That needs", s.GetName()),
+			feature.Stays, c.FeatureLevel, feature.UpgradeAll)
 	}
 	for _, r := range s.GetRules() {
 		if level := rules.Level(r); c.FeatureLevel < level {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
@@ -15,7 +16,9 @@ import (
 // specification.
 func requireFeatures(ctx context.Context, ep *endpoint, s *typesv1.Specification) error {
 	level, fields := uint32(feature.Introduce), "model: specification and on_error.coverage_gap"
-	if len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0 {
+	if len(s.GetStays()) > 0 || slices.ContainsFunc(s.GetParts(), func(p *typesv1.SpecificationPart) bool { return len(p.GetStays()) > 0 }) {
+		level, fields = feature.Stays, "transitions with 'in'"
+	} else if len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0 {
 		level, fields = feature.Rules, "rules, data, timeouts, description and on_error.rule"
 	} else if s.GetFirstModel() <= typesv1.FirstModel_FIRST_MODEL_LEARNED && s.GetErrorPolicy().GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 		return nil

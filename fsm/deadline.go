@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -112,8 +111,7 @@ func (p *specState) allows(kind deadlineKind, inst *instance) (d int64, ok bool)
 	case kind == timeoutDeadline && r.timeout > 0 && inst.timedOut != inst.seq:
 		return r.timeout, !p.ruleSet.Times(inst.rules, inst.state)
 	case kind == pruneDeadline && r.prune > 0 && r.mayPrune(inst.state):
-		_, waits := rules.Next(inst.rules)
-		return r.prune, !waits
+		return r.prune, !p.ruleSet.Waits(inst.rules, inst.state)
 	}
 	return 0, false
 }

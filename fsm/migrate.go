@@ -124,6 +124,7 @@ func (s *Shard) stays(rec *record, to *specState) (why, state string) {
 // over reports whether neither its own version nor another one expects a further step of an instance.
 func (s *Shard) over(in *instance, to *specState) bool {
 	_, expects := rules.Next(in.rules)
+	expects = expects || s.spec(in.spec).mayStay(in.state) || to.hasState(in.state) && to.mayStay(in.state)
 	return !expects && s.endingOf(s.spec(in.spec), in.state) == finished && (!to.hasState(in.state) || s.endingOf(to, in.state) == finished)
 }
 

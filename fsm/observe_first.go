@@ -35,7 +35,7 @@ func (p *specState) firstObserved(c *statev1.Step) (first planned, continues boo
 func (p *specState) firstJudged(c *statev1.Step, ended string) (first planned, continues bool) {
 	o, initial := c.GetObservation(), p.definition.GetInitialState()
 	from := func(state, past string) (planned, bool) {
-		if state == initial && past == initial && !p.table().Reentered() {
+		if state == initial && past == initial && !p.table().Reentered() && !p.ruleSet.Remembers(p.table().Staying(initial)) {
 			return planned{t: model.Init(initial)}, true
 		}
 		return planned{model.Init(state), stepAdopted, &adoption{past: past}}, true
@@ -56,6 +56,8 @@ func (p *specState) firstJudged(c *statev1.Step, ended string) (first planned, c
 		switch {
 		case to == initial && len(ways) == 0 && !p.beginsBy(action) && !p.wrongFirst(action, to): // the record of its creation
 			return planned{t: model.Init(initial)}, false
+		case len(ways) == 0 && judges && p.table().OnlyStays(action) && p.hasState(to): // it is forbidden there
+			return from(to, to)
 		case len(ways) == 0 && action != "" && judges: // the step is forbidden, wherever it began
 			if ways = p.waysOf(action, ""); len(ways) == 0 {
 				return from(initial, cmp.Or(to, initial))

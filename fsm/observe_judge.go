@@ -112,7 +112,16 @@ func (p *specState) gapMatters(state string) bool {
 		return false
 	}
 	g := p.gapBetween(state, state)
+	if p.onlyStaysIn(state) {
+		return p.ruleSet.Remembers(g.actions)
+	}
 	return !g.known || len(g.actions) > 0
+}
+
+// onlyStaysIn reports whether an instance that is in the same state after a gap may have taken the steps of stays, and no others.
+func (p *specState) onlyStaysIn(state string) bool {
+	g := p.gapBetween(state, state)
+	return len(g.actions) > 0 && slices.Equal(g.actions, p.table().Staying(state))
 }
 
 // blameStepBefore gives a response the verdict of the forbidden step that its request stored first. in is nil if the instance is gone.

@@ -58,8 +58,11 @@ func (s *Shard) ruleStep(p *specState, in *instance, seq uint64, req *request) r
 			to, st.Maybe, st.WholePast = a.past, a.maybe, true
 		}
 		st.Gap = func(action string) bool { return p.gapBetween(from, to).mayHave(action) }
+		st.Stays = kept.kind == stepResynced && from == to && p.onlyStaysIn(to)
+	} else {
+		st.Stays = p.table().Idles(*kept.t)
 	}
-	if in.rules.GetEventClock() {
+	if in.rules.GetEventClock() || p.ruleSet.KeepsIdle() && s.counts(p, timeoutDeadline, st.To) {
 		st.Idle = s.idleLimit(p, st.To)
 	}
 	return st

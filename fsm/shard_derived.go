@@ -74,13 +74,13 @@ func (p *specState) standsFor(state string) []string {
 // continuesFrom reports whether the model leaves a state without the help of an acceptance.
 func (p *specState) continuesFrom(state string) bool {
 	if p.accepted.Len() == 0 {
-		return p.model.Leaves(state)
+		return p.leaves(p.model, state)
 	}
 	d := p.derived
 	d.walked.Do(func() {
 		d.left = map[string]bool{}
 		for _, t := range slices.DeleteFunc(p.model.Through(p.modelVersion), p.accepted.Has) {
-			d.left[t.From] = true
+			d.left[t.From] = d.left[t.From] || !p.table().Idles(t)
 		}
 	})
 	return d.left[state]

@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/spexio/spex/fsm/versioned"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -52,7 +53,18 @@ func (s *Shard) endingOf(p *specState, state string) ending {
 // the model does not know at all is not terminal: an instance that left the model need not be finished.
 func (p *specState) ended(state string) bool {
 	if p.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-		return p.model.Reaches(state) && !p.model.Leaves(state)
+		return p.model.Reaches(state) && !p.leaves(p.model, state)
 	}
-	return (p.model.Reaches(state) || p.learned.Reaches(state)) && !p.model.Leaves(state) && !p.learned.Leaves(state)
+	return (p.model.Reaches(state) || p.learned.Reaches(state)) && !p.leaves(p.model, state) && !p.leaves(p.learned, state)
+}
+
+// leaves reports whether a set has a transition from a state, other than those of stays.
+func (p *specState) leaves(set versioned.Set, state string) bool {
+	return set.LeavesBut(state, p.table().Idles)
+}
+
+// mayStay reports whether a finished instance may still take steps.
+func (p *specState) mayStay(state string) bool {
+	table := p.table()
+	return len(table.Staying(state)) > 0 || table.HasStays() && !table.HasState(state)
 }

@@ -16,6 +16,7 @@ import (
 var (
 	specFields       = []string{"name", "initial_state", "transitions", "parts", "transition_timeout", "cause_timeout", "timeout_in_terminal_states", "prune_timeout", "prunable_states", "model", "on_missing_model", "on_error", "history_limit", "description", "timeouts", "data", "rules"}
 	transitionFields = []string{"from", "action", "to"}
+	transitionKeys   = []string{"from", "action", "to", "in"}
 	errorFields      = []string{"deviation_still_equivalent", "deviation_not_equivalent", "coverage_gap", "transition_timeout", "rule"}
 )
 
@@ -23,7 +24,7 @@ var (
 func (p *parser) specification(root *yaml.Node) (*Specification, error) {
 	s := &Specification{}
 	named := false
-	var transitions []written
+	var transitions system
 	err := p.fields("a specification", root, specFields, func(name string, _, value *yaml.Node) (err error) {
 		switch name {
 		case "name":
@@ -70,7 +71,10 @@ func (p *parser) specification(root *yaml.Node) (*Specification, error) {
 	if !named {
 		return nil, p.fail(root, "the specification has no name", "add a line name: ...")
 	}
-	if s.Transitions, err = p.expand(s.InitialState, transitions); err != nil {
+	if s.Stays = transitions.stays; len(s.Stays) > 0 && len(s.Parts) > 0 {
+		return nil, p.fail(transitions.stayNodes[0], "a line with in stands outside of the parts", staysInParts)
+	}
+	if s.Transitions, err = p.resolve(s.InitialState, transitions); err != nil {
 		return nil, err
 	}
 	s.Normalize()

@@ -16,7 +16,7 @@ func (p *parser) parts(n *yaml.Node) ([]Part, error) {
 	out, total := make([]Part, len(items)), 0
 	for i, item := range items {
 		part := &out[i]
-		var transitions []written
+		var transitions system
 		err := p.fields("a part", item, partFields, func(name string, _, value *yaml.Node) (err error) {
 			switch name {
 			case "name":
@@ -31,7 +31,8 @@ func (p *parser) parts(n *yaml.Node) ([]Part, error) {
 		if err != nil {
 			return nil, err
 		}
-		if part.Transitions, err = p.expand(part.InitialState, transitions); err != nil {
+		part.Stays = transitions.stays
+		if part.Transitions, err = p.resolve(part.InitialState, transitions); err != nil {
 			return nil, err
 		}
 		if total += len(part.Transitions); total > MaxTransitions {

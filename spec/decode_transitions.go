@@ -23,30 +23,42 @@ type written struct {
 }
 
 // transitions reads a list of transitions, with one transition for each state in a from.
-func (p *parser) transitions(n *yaml.Node) ([]written, error) {
+func (p *parser) transitions(n *yaml.Node) (sys system, err error) {
 	items, err := p.list("transitions", n, MaxTransitions, transitionForm)
 	if err != nil {
-		return nil, err
+		return sys, err
 	}
-	out := make([]written, 0, len(items))
+	out, loops := make([]written, 0, len(items)), 0
 	lines := make(map[Transition]int, len(items))
 	for _, item := range items {
+		if p.isStay(item) {
+			stay, err := p.stay(item)
+			if err != nil {
+				return sys, err
+			}
+			if loops += max(len(stay.Actions), 1) * max(len(stay.States), 1); loops > MaxTransitions { // at once, since aliases can repeat a long list
+				return sys, p.failField(item, tooManyLoops())
+			}
+			sys.stays, sys.stayNodes = append(sys.stays, stay), append(sys.stayNodes, item)
+			continue
+		}
 		t, sources, err := p.transition(item)
 		if err != nil {
-			return nil, err
+			return sys, err
 		}
 		for _, t.From = range sources {
 			if line := lines[t.Transition]; line > 0 {
-				return nil, p.fail(item, fmt.Sprintf("the transition %s is given twice, first in line %d", t.Transition, line), "remove one of them")
+				return sys, p.fail(item, fmt.Sprintf("the transition %s is given twice, first in line %d", t.Transition, line), "remove one of them")
 			}
 			lines[t.Transition] = item.Line
 			out = append(out, t)
 		}
 		if len(out) > MaxTransitions {
-			return nil, p.tooManySources(item)
+			return sys, p.tooManySources(item)
 		}
 	}
-	return out, nil
+	sys.transitions = out
+	return sys, nil
 }
 
 func (p *parser) tooManySources(n *yaml.Node) error {
@@ -71,13 +83,16 @@ func (p *parser) transition(n *yaml.Node) (t written, sources []string, err erro
 	}
 	switch v := target(n); {
 	case v.Kind != yaml.SequenceNode:
-		err = p.fields("a transition", n, transitionFields, read)
+		err = p.fields("a transition", n, transitionKeys, read)
 	case len(v.Content) != len(transitionFields):
 		err = p.fail(n, fmt.Sprintf("a transition has 3 elements, this has %d", len(v.Content)), transitionForm)
 	default:
 		for i := 0; i < len(v.Content) && err == nil; i++ {
 			err = read(transitionFields[i], nil, v.Content[i])
 		}
+	}
+	if err == nil && given["action"] && !given["to"] {
+		err = p.fail(n, "the transition has no field to", transitionForm+"; "+stayForm)
 	}
 	for _, name := range transitionFields {
 		if err == nil && !given[name] {
@@ -95,8 +110,9 @@ func entersStar(initial string, list []Transition) bool {
 	return initial == anyState || slices.ContainsFunc(list, func(t Transition) bool { return t.To == anyState })
 }
 
-// expand replaces anyState by the states that other transitions leave. A state's own transition with the same action has priority.
-func (p *parser) expand(initial string, list []written) ([]Transition, error) {
+// expand replaces anyState by the states that other transitions leave. A state's own transition with the same action has priority,
+// and so has a stay that lists the state.
+func (p *parser) expand(initial string, list []written, covered cover) ([]Transition, error) {
 	out := make([]Transition, len(list))
 	for i, t := range list {
 		out[i] = t.Transition
@@ -104,7 +120,7 @@ func (p *parser) expand(initial string, list []written) ([]Transition, error) {
 	if entersStar(initial, out) || !slices.ContainsFunc(list, func(t written) bool { return t.wild }) {
 		return out, nil
 	}
-	sources := wildSources(list)
+	sources := wildSources(list, covered)
 	out = out[:0]
 	for _, t := range list {
 		from := []string{t.From}
@@ -125,7 +141,7 @@ func (p *parser) expand(initial string, list []written) ([]Transition, error) {
 }
 
 // wildSources returns a function that gives the states that anyState stands for with an action.
-func wildSources(list []written) func(action string) []string {
+func wildSources(list []written, covered cover) func(action string) []string {
 	var states []string
 	leaves := map[string]map[string]bool{}
 	for _, t := range list {
@@ -140,7 +156,7 @@ func wildSources(list []written) func(action string) []string {
 	known := map[string][]string{}
 	return func(action string) []string {
 		if known[action] == nil {
-			known[action] = slices.DeleteFunc(slices.Clone(states), func(state string) bool { return leaves[state][action] })
+			known[action] = slices.DeleteFunc(slices.Clone(states), func(state string) bool { return leaves[state][action] || covered[place{state, action}] })
 		}
 		return known[action]
 	}

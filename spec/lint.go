@@ -87,11 +87,12 @@ func (s *Specification) actions() []string {
 }
 
 func (l *linter) initial() {
-	if l.s.InitialState == "" || l.s.mentions(l.s.InitialState) {
+	moves := &Specification{Transitions: l.s.Moves()}
+	if l.s.InitialState == "" || moves.mentions(l.s.InitialState) || len(moves.Transitions) == 0 {
 		return
 	}
 	hint := "name a state that a transition begins in"
-	if near := wording.Suggest(l.s.InitialState, l.s.States()[1:]); near != "" {
+	if near := wording.Suggest(l.s.InitialState, moves.States()); near != "" {
 		hint = "did you mean " + near + "?"
 	}
 	l.add(Warning, "INITIAL_STATE_WITHOUT_TRANSITIONS", fmt.Sprintf("no transition mentions the initial state %s", quote(l.s.InitialState)), hint)
@@ -175,7 +176,7 @@ func (l *linter) similar(what string, names []string, mentioned func(Transition)
 		}, v)
 	}
 	count := map[string]int{}
-	for _, t := range l.s.Transitions {
+	for _, t := range l.s.Moves() {
 		for _, v := range mentioned(t) {
 			count[v]++
 		}
@@ -196,7 +197,7 @@ func (l *linter) similar(what string, names []string, mentioned func(Transition)
 			continue
 		}
 		for k, other := range names[:i] {
-			if (count[v] == 1 || count[other] == 1) && oneLetterOff(folds[k], folded) {
+			if (count[v] <= 1 || count[other] <= 1) && oneLetterOff(folds[k], folded) {
 				report(other, v)
 			}
 		}

@@ -12,7 +12,7 @@ func (l *linter) parts() {
 	var all []Transition
 	for i, p := range l.s.Parts {
 		all = append(all, p.Transitions...)
-		alone := &linter{s: &Specification{InitialState: p.InitialState, Transitions: p.Transitions}}
+		alone := &linter{s: p.alone()}
 		alone.initial()
 		alone.star()
 		alone.nondeterminism()
@@ -56,7 +56,7 @@ func (l *linter) deadlocks() {
 	leaving := make([]map[string]string, len(l.s.Parts)) // for each part: one action of each state that has any
 	for i, p := range l.s.Parts {
 		leaving[i] = map[string]string{}
-		for _, t := range p.Transitions {
+		for _, t := range p.alone().Moves() {
 			leaving[i][t.From] = t.Action
 		}
 	}

@@ -28,6 +28,7 @@ type routes struct {
 	from map[place][]string
 	// anywhere has the distinct targets of an action in all states, sorted.
 	anywhere map[string][]string
+	covered  cover
 }
 
 // place is an action in a state.
@@ -35,15 +36,16 @@ type place struct{ state, action string }
 
 // NewMap builds the map of a valid specification. It keeps the names in s, but not s itself.
 func NewMap(s *typesv1.Specification) *Map {
-	m := &Map{whole: newRoutes(s.GetInitialState(), s.GetTransitions())}
+	m := &Map{whole: newRoutes(s.GetInitialState(), s.GetTransitions(), fromStays(s.GetStays()))}
 	for _, p := range s.GetParts() {
-		m.parts = append(m.parts, newRoutes(p.GetInitialState(), p.GetTransitions()))
+		m.parts = append(m.parts, newRoutes(p.GetInitialState(), p.GetTransitions(), fromStays(p.GetStays())))
 	}
 	return m
 }
 
-func newRoutes(initial string, transitions []*typesv1.Transition) routes {
+func newRoutes(initial string, transitions []*typesv1.Transition, stays []Stay) routes {
 	r := routes{states: map[string]bool{}, from: make(map[place][]string, len(transitions)), anywhere: map[string][]string{}}
+	r.covered, _ = coverOf(stays)
 	if initial != "" {
 		r.states[initial] = true
 	}

@@ -18,6 +18,13 @@ type Part struct {
 	// Transitions are in the order of their declaration, without duplicates. The names of
 	// their states must not contain ", ", which joins the states of the parts.
 	Transitions []Transition
+	// Stays are the actions that keep the state of the part. Normalize puts their loops at the end of Transitions.
+	Stays []Stay
+}
+
+// alone returns the part as a system of its own.
+func (p Part) alone() *Specification {
+	return &Specification{InitialState: p.InitialState, Transitions: p.Transitions, Stays: p.Stays}
 }
 
 // normalizeParts computes the initial state and the transitions that the parts have together. It
@@ -29,9 +36,8 @@ func (s *Specification) normalizeParts() {
 	}
 	s.Parts = slices.Clone(s.Parts) // a copy of the specification may share the parts
 	for i := range s.Parts {
-		if p := &s.Parts[i]; p.InitialState == "" && len(p.Transitions) > 0 {
-			p.InitialState = p.Transitions[0].From
-		}
+		p := &s.Parts[i]
+		p.InitialState, p.Transitions = normalizeSystem(p.InitialState, p.Transitions, p.Stays)
 	}
 	initial, together, err := compose(s.Parts)
 	if err != nil {
@@ -50,6 +56,9 @@ func (s *Specification) normalizeParts() {
 func (s *Specification) validateParts() error {
 	if len(s.Parts) == 0 {
 		return nil
+	}
+	if len(s.Stays) > 0 {
+		return malformed("stays", "has an element outside of the parts", staysInParts)
 	}
 	initial, together, err := compose(s.Parts)
 	if err != nil {
@@ -122,6 +131,9 @@ func tooManyInParts() error {
 }
 
 func checkPart(field string, p Part) error {
+	if err := checkStays(field+".stays", p.InitialState, p.Transitions, p.Stays); err != nil {
+		return err
+	}
 	if len(p.Transitions) == 0 {
 		return &FieldError{Field: field, Problem: fmt.Sprintf("(%s) has no transitions", quote(p.Name)), Hint: "add some, or remove the part", Kind: Malformed}
 	}
@@ -131,7 +143,7 @@ func checkPart(field string, p Part) error {
 	if err := CheckState(field+".initial_state", p.InitialState); err != nil {
 		return err
 	}
-	for _, state := range (&Specification{InitialState: p.InitialState, Transitions: p.Transitions}).States() {
+	for _, state := range p.alone().States() {
 		if strings.Contains(state, stateSeparator) {
 			return &FieldError{Field: field, Problem: fmt.Sprintf("(%s) has the state %s, but %q separates the states of the parts in a combined state", quote(p.Name), quote(state), stateSeparator),
 				Hint: "write the state without the separator", Kind: Malformed}

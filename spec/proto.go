@@ -31,9 +31,10 @@ func FromProto(m *typesv1.Specification) (*Specification, error) {
 		HistoryLimit:            m.GetHistoryLimit(),
 		TimeoutInTerminalStates: m.GetTimeoutInTerminalStates(),
 		Transitions:             fromTransitions(m.GetTransitions()),
+		Stays:                   fromStays(m.GetStays()),
 	}
 	for _, p := range m.GetParts() {
-		s.Parts = append(s.Parts, Part{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: fromTransitions(p.GetTransitions())})
+		s.Parts = append(s.Parts, Part{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: fromTransitions(p.GetTransitions()), Stays: fromStays(p.GetStays())})
 	}
 	var err error
 	if s.CauseTimeout, err = fromDuration("cause_timeout", m.GetCauseTimeout(), formatDuration(DefaultCauseTimeout)); err != nil {
@@ -124,6 +125,7 @@ func (s *Specification) Proto() *typesv1.Specification {
 		HistoryLimit:            s.HistoryLimit,
 		TimeoutInTerminalStates: s.TimeoutInTerminalStates,
 		Transitions:             toTransitions(s.Transitions),
+		Stays:                   toStays(s.Stays),
 		PrunableStates:          &typesv1.PrunableStates{States: append([]string(nil), s.Prunable.States...)},
 	}
 	// Leave out defaults of fields that an earlier release did not know. Then the message of a
@@ -139,7 +141,7 @@ func (s *Specification) Proto() *typesv1.Specification {
 		m.CauseTimeout = durationpb.New(s.CauseTimeout)
 	}
 	for _, p := range s.Parts {
-		m.Parts = append(m.Parts, &typesv1.SpecificationPart{Name: p.Name, InitialState: p.InitialState, Transitions: toTransitions(p.Transitions)})
+		m.Parts = append(m.Parts, &typesv1.SpecificationPart{Name: p.Name, InitialState: p.InitialState, Transitions: toTransitions(p.Transitions), Stays: toStays(p.Stays)})
 	}
 	if s.TransitionTimeout > 0 {
 		m.TransitionTimeout = durationpb.New(s.TransitionTimeout)

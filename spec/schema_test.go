@@ -44,7 +44,7 @@ func TestSchemaAgreesWithTheParser(t *testing.T) {
 	for path, want := range map[string]any{
 		"properties":                                 specFields,
 		"properties/on_error/properties":             errorFields,
-		"definitions/transition/properties":          transitionFields,
+		"definitions/transition/properties":          transitionKeys,
 		"definitions/part/properties":                partFields,
 		"definitions/rule/properties":                ruleFields,
 		"properties/model/enum":                      wordsOf(modelChoices),

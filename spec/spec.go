@@ -127,6 +127,9 @@ type Specification struct {
 	// RulePolicy is on_error.rule, for steps that break a rule and for deadlines of rules that pass. The default is reject, which
 	// Normalize writes as 0. It is no field of Policy, whose values released programs compare.
 	RulePolicy typesv1.ErrorAction
+	// Stays are the actions that keep the state. Normalize puts their loops at the end of Transitions. With parts, each part has
+	// its own.
+	Stays []Stay
 }
 
 // Normalize replaces every value that means "the default" by the default itself, so that two
@@ -134,9 +137,7 @@ type Specification struct {
 func (s *Specification) Normalize() {
 	s.normalizeParts()
 	s.normalizeRules()
-	if s.InitialState == "" && len(s.Transitions) > 0 {
-		s.InitialState = s.Transitions[0].From
-	}
+	s.InitialState, s.Transitions = normalizeSystem(s.InitialState, s.Transitions, s.Stays)
 	if len(s.Transitions) == 0 {
 		s.Transitions = nil
 	}
@@ -193,7 +194,7 @@ func (s *Specification) Validate() error {
 	if err := checkTransitions("transitions", s.Transitions); err != nil {
 		return err
 	}
-	return cmp.Or(s.validateSettings(), checkLongText("description", s.Description), s.validateTimeouts(), s.validateData(), s.validateRules())
+	return cmp.Or(checkStays("stays", s.InitialState, s.Transitions, s.Stays), s.validateSettings(), checkLongText("description", s.Description), s.validateTimeouts(), s.validateData(), s.validateRules())
 }
 
 // checkTransitions checks each transition of a list, and that the list does not repeat any.
@@ -350,10 +351,10 @@ func (s *Specification) mentions(state string) bool {
 	return false
 }
 
-// Terminal returns the states without an outgoing transition, in the order of States.
+// Terminal returns the states that none of the Moves leaves, in the order of States.
 func (s *Specification) Terminal() []string {
 	busy := make(map[string]bool, len(s.Transitions))
-	for _, t := range s.Transitions {
+	for _, t := range s.Moves() {
 		busy[t.From] = true
 	}
 	var terminal []string

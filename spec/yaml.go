@@ -44,7 +44,7 @@ func scalar(v string) string {
 }
 
 // YAML returns the specification in its canonical form: fields in a fixed order, without those that
-// have their default value, and one transition per line. A specification with parts has the parts
+// have their default value, and one transition or stay per line. A specification with parts has the parts
 // in place of the transitions. Two specifications with the same meaning give the same bytes, from
 // which Parse returns the normalised specification. The error is that of Validate.
 func (s *Specification) YAML() ([]byte, error) {
@@ -60,12 +60,12 @@ func (s *Specification) YAML() ([]byte, error) {
 		field("description", phrase(n.Description))
 	}
 	if len(n.Parts) == 0 {
-		writeSystem(&b, "", n.InitialState, n.Transitions)
+		writeSystem(&b, "", &n)
 	} else {
 		b.WriteString("parts:\n")
 		for _, p := range n.Parts {
 			field("  - name", scalar(p.Name))
-			writeSystem(&b, "    ", p.InitialState, p.Transitions)
+			writeSystem(&b, "    ", p.alone())
 		}
 	}
 	n.writeSettings(&b, field)
@@ -74,11 +74,12 @@ func (s *Specification) YAML() ([]byte, error) {
 }
 
 // writeSystem writes a transition system, with indent before each line.
-func writeSystem(b *bytes.Buffer, indent, initial string, transitions []Transition) {
+func writeSystem(b *bytes.Buffer, indent string, s *Specification) {
+	initial, transitions := s.InitialState, s.Moves()
 	if initial != "" && (len(transitions) == 0 || initial != transitions[0].From) {
 		fmt.Fprintf(b, "%sinitial_state: %s\n", indent, scalar(initial))
 	}
-	if len(transitions) == 0 {
+	if len(s.Transitions) == 0 {
 		fmt.Fprintf(b, "%stransitions: []\n", indent)
 		return
 	}
@@ -90,6 +91,9 @@ func writeSystem(b *bytes.Buffer, indent, initial string, transitions []Transiti
 			from = "[" + from + "]" // otherwise Parse would take it for any state
 		}
 		fmt.Fprintf(b, "%s  - {from: %s, action: %s, to: %s}\n", indent, from, scalar(t.Action), scalar(t.To))
+	}
+	for _, stay := range s.Stays {
+		fmt.Fprintf(b, "%s  - %s\n", indent, stay)
 	}
 }
 

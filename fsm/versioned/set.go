@@ -126,10 +126,15 @@ func (s Set) Clone() Set {
 }
 
 // Leaves reports whether a transition begins in the state, also one that leads back to it.
-func (s Set) Leaves(state string) (found bool) {
+func (s Set) Leaves(state string) bool {
+	return s.LeavesBut(state, func(model.Transition) bool { return false })
+}
+
+// LeavesBut is Leaves without the transitions for which skip returns true.
+func (s Set) LeavesBut(state string, skip func(model.Transition) bool) (found bool) {
 	s.tree.Ascend(&Element{Transition: model.Transition{From: state}}, func(v *Element) bool {
-		found = v.From == state
-		return false
+		found = v.From == state && !skip(v.Transition)
+		return v.From == state && !found
 	})
 	return found
 }

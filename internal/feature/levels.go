@@ -107,6 +107,8 @@ const (
 	// Past: a request can tell the past of its instance, count once for a row, and name related instances. A migration keeps the
 	// totals that it carries known, whatever gaps the history has.
 	Past = 9
+	// Stays: a specification can have actions that keep the state.
+	Stays = 9
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -24,7 +24,7 @@ func (t *Table) ActionBetween(from, to string) string {
 		ways[i] = g.actionsBetween(at[i], goal[i])
 		all = append(all, ways[i]...)
 	}
-	for _, action := range distinct(all) {
+	for _, action := range slices.DeleteFunc(distinct(all), t.OnlyStays) {
 		agreed := true
 		for i, g := range t.parts {
 			needed := spec.Internal

@@ -36,6 +36,11 @@ func (t *Table) Explain(step model.Transition, reason string) string {
 		return fmt.Sprintf("The instance was found in state %q, which specification %q does not have.%s", step.To, t.whole.name, t.suggestState(step.To, t.whole.states()))
 	case step.Action == spec.Initialisation:
 		return fmt.Sprintf("Instances of specification %q begin in state %q, not in %q.%s", t.whole.name, t.initial, step.To, t.suggestState(step.To, []string{t.initial}))
+	case reason == model.ReasonWrongTarget && t.places.Stays(step.From, step.Action):
+		return fmt.Sprintf("%s keeps the state %q, and does not lead to %q.", subject(step), step.From, step.To)
+	case reason == model.ReasonActionNotEnabled && t.OnlyStays(step.Action) && len(t.parts) == 1:
+		in := slices.DeleteFunc(t.whole.states(), func(state string) bool { return !t.Enables(state, step.Action) })
+		return fmt.Sprintf("%s is not allowed in state %q: specification %q allows it only in %s.", subject(step), step.From, t.whole.name, wording.List(in, "and"))
 	case reason == model.ReasonWrongTarget:
 		to := t.Targets(step.From, step.Action)
 		return fmt.Sprintf("%s leads from %q to %s, not to %q.%s", subject(step), step.From, wording.List(to, "or"), step.To, t.suggestState(step.To, to))
@@ -54,11 +59,15 @@ func (t *Table) explainNoTransition(step model.Transition) string {
 	what := fmt.Sprintf("Nothing leads from %q to %q", step.From, step.To)
 	var next []string
 	for _, action := range t.Actions(step.From) {
-		next = append(next, t.Targets(step.From, action)...)
+		if !t.places.Stays(step.From, action) {
+			next = append(next, t.Targets(step.From, action)...)
+		}
 	}
 	switch next = distinct(next); {
 	case !t.HasState(step.To):
 		return fmt.Sprintf("%s: specification %q has no state %q.%s", what, t.whole.name, step.To, cmp.Or(suggest(step.To, next), suggest(step.To, t.whole.states())))
+	case len(next) == 0 && len(t.Staying(step.From)) > 0:
+		return fmt.Sprintf("%s: that state is final in specification %q.", what, t.whole.name)
 	case len(next) == 0:
 		return fmt.Sprintf("%s: %s.", what, t.choices(step.From))
 	}

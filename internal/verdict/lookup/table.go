@@ -24,6 +24,9 @@ type Table struct {
 	whole   *graph
 	// parts has only whole if the specification has no parts.
 	parts []*graph
+	// staying has the actions of the stays. Without any, places is nil.
+	staying map[string]bool
+	places  *spec.Map
 }
 
 // New prepares a valid specification.
@@ -34,6 +37,14 @@ func New(s *typesv1.Specification) *Table {
 	}
 	if t.parts == nil {
 		t.parts = []*graph{t.whole}
+	}
+	if stays := Stays(s); len(stays) > 0 {
+		t.staying, t.places = map[string]bool{}, spec.NewMap(s)
+		for _, stay := range stays {
+			for _, action := range stay.GetActions() {
+				t.staying[action] = true
+			}
+		}
 	}
 	return t
 }
@@ -66,12 +77,12 @@ func (t *Table) HasAction(action string) bool {
 		slices.ContainsFunc(t.parts, func(g *graph) bool { return g.takes(action) })
 }
 
-// Final reports whether the specification ends in a state: it has the state, and no transition from it.
+// Final reports whether the specification ends in a state: it has the state, and no transition from it but those of stays.
 func (t *Table) Final(state string) bool {
 	if t.whole.knows(state) {
-		return len(t.whole.offers[state]) == 0
+		return t.allIdle(state, t.whole.offers[state])
 	}
-	return slices.EqualFunc(t.parts, t.split(state), func(g *graph, s string) bool { return len(g.offers[s]) == 0 })
+	return slices.EqualFunc(t.parts, t.split(state), func(g *graph, s string) bool { return t.allIdle(state, g.offers[s]) })
 }
 
 // Enables reports whether the specification can take an action in a state, perhaps after internal steps.

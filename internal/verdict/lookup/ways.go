@@ -7,14 +7,15 @@ import (
 	"github.com/spexio/spex/model"
 )
 
-// Ways returns the transitions that have an action and a target, sorted. Either may be empty, and then matches all.
+// Ways returns the transitions that have an action and a target, sorted. Either may be empty, and then matches all. Without
+// an action, it leaves out the loops of stays.
 func (t *Table) Ways(action, to string) (ways []model.Transition) {
 	for target, entries := range t.whole.entries {
 		if to != "" && target != to {
 			continue
 		}
 		for _, e := range entries {
-			if action == "" || e.action == action {
+			if e.action == action || action == "" && !t.places.Stays(e.state, e.action) {
 				ways = append(ways, model.Transition{From: e.state, Action: e.action, To: target})
 			}
 		}
@@ -23,11 +24,16 @@ func (t *Table) Ways(action, to string) (ways []model.Transition) {
 	return slices.Compact(ways)
 }
 
-// Reentered reports whether a transition leads to the initial state, so that an instance there need not be new.
-func (t *Table) Reentered() bool { return len(t.whole.entries[t.initial]) > 0 }
+// Reentered reports whether a transition leads to the initial state, so that an instance there need not be new. Stays do
+// not count.
+func (t *Table) Reentered() bool {
+	return slices.ContainsFunc(t.whole.entries[t.initial], func(e exit) bool { return !t.places.Stays(e.state, e.action) })
+}
 
 // ActionsBetween returns all actions that lead from one state to another, with any internal steps around them, sorted.
-func (t *Table) ActionsBetween(from, to string) []string { return t.whole.actionsBetween(from, to) }
+func (t *Table) ActionsBetween(from, to string) []string {
+	return slices.DeleteFunc(t.whole.actionsBetween(from, to), t.OnlyStays)
+}
 
 // Ahead returns the actions that an instance in a state may still take, sorted. known is false if the specification lacks the state.
 func (t *Table) Ahead(state string) (actions []string, known bool) {

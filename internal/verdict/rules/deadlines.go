@@ -23,8 +23,16 @@ const never = math.MinInt64
 // event clock, so its transition timeout also passes by the clock of the cluster, unless event times have made it pass.
 func (s *Set) Times(state *statev1.RuleState, name string) bool {
 	_, listed := s.timeouts[name]
-	return listed || state.GetEventClock() && slices.ContainsFunc(state.Deadlines, func(d *statev1.RuleDeadline) bool {
-		return d.Rule == StateTimeout && d.Overdue
+	return listed || (state.GetEventClock() || s.KeepsIdle()) && slices.ContainsFunc(state.GetDeadlines(), func(d *statev1.RuleDeadline) bool {
+		return d.Rule == StateTimeout && (d.Overdue || !state.EventClock)
+	})
+}
+
+// Waits reports whether an instance in a state has a deadline that the clock can make pass, other than its transition timeout.
+func (s *Set) Waits(state *statev1.RuleState, name string) bool {
+	_, listed := s.timeouts[name]
+	return !state.GetEventClock() && slices.ContainsFunc(state.GetDeadlines(), func(d *statev1.RuleDeadline) bool {
+		return !d.Overdue && (d.Rule != StateTimeout || listed || !s.KeepsIdle())
 	})
 }
 
@@ -162,14 +170,15 @@ func (c *check) open(rule int, key string, within value) *cause {
 
 // timeState ends the stay in the state that the step leaves, and begins the next.
 func (c *check) timeState() {
-	if len(c.set.timeouts) == 0 && !c.state.EventClock && !c.WentLive {
+	if len(c.set.timeouts) == 0 && !c.state.EventClock && !c.WentLive && !c.set.KeepsIdle() {
 		return
 	}
 	from := string(appendText(nil, c.From))
 	limit, listed := c.set.timeouts[c.To]
 	if !listed {
 		limit = c.Idle
-	} else if c.From == c.To && c.deadline(StateTimeout, from) >= 0 {
+	}
+	if (listed && c.From == c.To || c.Stays) && c.deadline(StateTimeout, from) >= 0 {
 		return
 	}
 	if c.close(StateTimeout, from); limit > 0 {

@@ -12,14 +12,17 @@ import (
 // be late. A deadline that they may have opened cannot be checked.
 func (c *check) bridge() {
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
-		over := uint(d.Rule) >= uint(len(c.set.rules)) || slices.ContainsFunc(c.set.rules[d.Rule].Expect, c.Gap)
+		over := !c.Stays
+		if uint(d.Rule) < uint(len(c.set.rules)) {
+			over = slices.ContainsFunc(c.set.rules[d.Rule].Expect, c.Gap)
+		}
 		if over {
 			c.withdraw(d, noTotals, func(*statev1.RuleDeadline) bool { return true })
 		}
 		return over
 	})
 	for _, r := range c.set.rules {
-		if !c.WholePast || r.counts(c.Gap) {
+		if !c.WholePast && !c.Stays || r.counts(c.Gap) {
 			c.state.Incomplete |= r.bit()
 		}
 		if c.Ahead != nil && slices.ContainsFunc(r.Actions, c.Gap) && slices.ContainsFunc(r.Expect, c.Ahead) && c.deadline(r.index, "") < 0 {

@@ -23,7 +23,7 @@ type Change struct {
 
 // Compare prepares the change from one Set to another.
 func Compare(from, to *Set) *Change {
-	c := &Change{from: from, to: to, rebuilt: &Set{rules: to.rules, types: to.types, timeouts: to.timeouts, byAction: map[string][]use{}}}
+	c := &Change{from: from, to: to, rebuilt: &Set{rules: to.rules, types: to.types, timeouts: to.timeouts, stays: to.stays, byAction: map[string][]use{}}}
 	equal := func(a, b *typesv1.Instruction) bool { return proto.Equal(a, b) }
 	for _, old := range from.rules {
 		i := to.Index(old.Name)
@@ -61,7 +61,7 @@ func (c *Change) SameRule(name string) bool { return c.same&(1<<uint(c.to.Index(
 func (c *Change) SameTimeout(state string, sameIdle bool) bool {
 	a, was := c.from.timeouts[state]
 	b, is := c.to.timeouts[state]
-	return a == b && was == is && (is || sameIdle)
+	return a == b && was == is && (is || sameIdle && slices.EqualFunc(c.from.stays, c.to.stays, func(a, b *typesv1.Stay) bool { return proto.Equal(a, b) }))
 }
 
 // moved converts a set of old rules.
@@ -112,7 +112,7 @@ type Migrated struct {
 func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	state := c.carry(p)
 	replayed := Clone(state)
-	timed := !p.SameTimeout && (len(c.to.timeouts) > 0 || state.EventClock)
+	timed := !p.SameTimeout && (len(c.to.timeouts) > 0 || state.EventClock || c.to.KeepsIdle())
 	for seq := p.First; seq <= p.Last && (timed || len(c.rebuilt.byAction) > 0); seq++ {
 		if m.Work > maxWork {
 			seq, p.First = p.Last, p.Last

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/verdict/lookup"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -29,6 +30,9 @@ type Set struct {
 	types    map[string]typesv1.DataType
 	// timeouts is 0 for a state without a limit.
 	timeouts map[string]int64
+	// stays is empty unless the specification also has a transition timeout. Such a timeout need not count from the last step, so
+	// it is a deadline of the Set.
+	stays []*typesv1.Stay
 }
 
 type rule struct {
@@ -55,6 +59,9 @@ func New(s *typesv1.Specification) *Set {
 	}
 	for _, t := range s.GetTimeouts() {
 		set.timeouts[t.GetState()] = int64(t.GetTimeout().AsDuration())
+	}
+	if s.GetTransitionTimeout() != nil {
+		set.stays = lookup.Stays(s)
 	}
 	for i, m := range s.GetRules()[:min(len(s.GetRules()), spec.MaxRules)] {
 		r := &rule{Rule: m, program: load(m.GetProgram()), index: i}
@@ -111,6 +118,8 @@ type Step struct {
 	MissingCauses []string
 	// Idle is how long the next step may take if the state has no timeout of its own; 0 leaves that to the caller.
 	Idle int64
+	// Stays is set if the step, or all that it stands for, is no progress. The time in the state goes on.
+	Stays bool
 	// Gap is set if the step stands for steps that nobody has seen. It reports whether one of them may have had an action.
 	Gap func(action string) bool
 	// WholePast is set if Gap is about all earlier steps of the instance. Ahead, if not nil, reports whether an action can still come.
@@ -205,7 +214,17 @@ func Clone(state *statev1.RuleState) *statev1.RuleState {
 
 // Concerns reports whether Check may do anything for a step with this action and target.
 func (s *Set) Concerns(state *statev1.RuleState, action, to string) bool {
-	return len(s.byAction[action]) > 0 || s.timeouts[to] > 0 || len(state.GetDeadlines()) > 0 || state.GetEventClock()
+	return len(s.byAction[action]) > 0 || s.timeouts[to] > 0 || len(state.GetDeadlines()) > 0 || state.GetEventClock() || s.KeepsIdle()
+}
+
+// KeepsIdle reports whether the Set keeps the transition timeout of every instance, and so needs Step.Idle.
+func (s *Set) KeepsIdle() bool { return len(s.stays) > 0 }
+
+// Remembers reports whether a step with one of some actions may change a total or a deadline.
+func (s *Set) Remembers(actions []string) bool {
+	return slices.ContainsFunc(actions, func(action string) bool {
+		return slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.counts || len(u.Expect) > 0 })
+	})
 }
 
 // Check applies the rules and timeouts to the next step of an instance.

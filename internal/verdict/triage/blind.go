@@ -177,7 +177,11 @@ func Lacks(version, newest *typesv1.Specification) bool {
 
 // Misses reports whether an instance of a version, in a state, may take steps that miss a rule or a timeout of the newest version.
 func Misses(version, newest *typesv1.Specification, state string) bool {
-	return Lacks(version, newest) && !lookup.New(version).Final(state)
+	if !Lacks(version, newest) {
+		return false
+	}
+	table := lookup.New(version)
+	return !table.Final(state) || len(table.Staying(state)) > 0
 }
 
 // RuleCounts adds up what a rule has found in all versions.

@@ -20,6 +20,10 @@ func Lint(s *spec.Specification) []spec.Finding {
 	for _, t := range s.Transitions {
 		l.leaving[t.From] = append(l.leaving[t.From], t)
 	}
+	l.final = map[string]bool{}
+	for _, state := range s.Terminal() {
+		l.final[state] = true
+	}
 	unused := maps.Clone(s.Data)
 	for i, r := range s.Rules {
 		if r.Require != "" {
@@ -58,6 +62,7 @@ type linter struct {
 	initial     string
 	transitions []spec.Transition
 	leaving     map[string][]spec.Transition
+	final       map[string]bool
 }
 
 func (l *linter) add(severity spec.Severity, code, hint, format string, args ...any) {
@@ -146,7 +151,7 @@ func (l *linter) explore(todo, until []string) (actions map[string]bool, final [
 		if seen[state] {
 			continue
 		}
-		if seen[state] = true; len(l.leaving[state]) == 0 {
+		if seen[state] = true; l.final[state] && !slices.ContainsFunc(l.leaving[state], func(t spec.Transition) bool { return slices.Contains(until, t.Action) }) {
 			final = append(final, state)
 		}
 		for _, t := range l.leaving[state] {

@@ -1,0 +1,44 @@
+package lookup
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// No specification has stays below feature.Stays, so nothing here needs to ask for the level.
+
+// Stays returns the stays of a specification and of its parts.
+func Stays(s *typesv1.Specification) []*typesv1.Stay {
+	all := slices.Clone(s.GetStays())
+	for _, p := range s.GetParts() {
+		all = append(all, p.GetStays()...)
+	}
+	return all
+}
+
+// HasStays reports whether the specification or one of its parts has a stay.
+func (t *Table) HasStays() bool { return t.places != nil }
+
+// Idles reports whether a step is no progress: it keeps the state by the action of a stay, and is no ordinary loop there. It need not
+// be allowed, and its state may be one of a learned model's own.
+func (t *Table) Idles(step model.Transition) bool {
+	return step.From == step.To && t.staying[step.Action] && (t.places.Stays(step.From, step.Action) || !t.Enables(step.From, step.Action))
+}
+
+// OnlyStays reports whether an action is that of a stay, and never changes a state.
+func (t *Table) OnlyStays(action string) bool { return t.staying[action] && !t.whole.moves[action] }
+
+// Staying returns the actions that stays allow in a state, sorted.
+func (t *Table) Staying(state string) []string {
+	if !t.HasStays() {
+		return nil
+	}
+	return slices.DeleteFunc(t.Actions(state), func(action string) bool { return !t.places.Stays(state, action) })
+}
+
+// allIdle reports whether all steps with some actions in a state are no progress.
+func (t *Table) allIdle(state string, actions []string) bool {
+	return !slices.ContainsFunc(actions, func(action string) bool { return !t.Idles(model.Transition{From: state, Action: action, To: state}) })
+}
