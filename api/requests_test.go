@@ -256,9 +256,22 @@ func apiRules() map[string]requestRules {
 		"SetWatermark": {
 			&spexv1.SetWatermarkRequest{Source: "s"},
 			func(m proto.Message) error { return CheckWatermark(m.(*spexv1.SetWatermarkRequest)) },
-			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil,
-				"source": {{"empty", "", invalid}, {"long", text(spec.MaxSourceBytes + 1), limit}},
-				"specs":  {{"two", []string{"a", "b"}, fine}, {"empty", []string{""}, invalid}, {"many", slices.Repeat([]string{"a"}, maxSourceSpecs+1), limit}}},
+			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil, "run": nil,
+				"waits_for":  {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
+				"gap_reason": {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
+				"source":     {{"empty", "", invalid}, {"long", text(spec.MaxSourceBytes + 1), limit}},
+				"specs":      {{"two", []string{"a", "b"}, fine}, {"empty", []string{""}, invalid}, {"many", slices.Repeat([]string{"a"}, maxSourceSpecs+1), limit}}},
+		},
+		"SetMemo": {
+			&spexv1.SetMemoRequest{Source: "s", Specs: []string{"a"}, Memo: &spexv1.Memo{Key: "k"}},
+			func(m proto.Message) error { return CheckSetMemo(m.(*spexv1.SetMemoRequest)) },
+			map[string][]fieldValue{"namespace": namespaces, "source": {{"empty", "", invalid}}, "specs": {{"none", []string{}, invalid}},
+				"memo": {{"no key", &spexv1.Memo{}, invalid}, {"large", &spexv1.Memo{Key: "k", Content: make([]byte, MaxMemoBytes+1)}, limit}}},
+		},
+		"ListMemos": {
+			&spexv1.ListMemosRequest{Source: "s"},
+			func(m proto.Message) error { return CheckListMemos(m.(*spexv1.ListMemosRequest)) },
+			map[string][]fieldValue{"namespace": namespaces, "source": {{"empty", "", invalid}}},
 		},
 		"MarkDeviations": {
 			&spexv1.MarkDeviationsRequest{Ids: []string{"0123456789"}, State: "known", Owner: "o", Note: "n"},

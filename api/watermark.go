@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -9,17 +10,27 @@ import (
 
 const maxSourceSpecs = 256
 
+// MaxSourceReasonBytes bounds each text in which a source says why it waits or had a gap.
+const MaxSourceReasonBytes = 1024
+
 // CheckWatermark checks a SetWatermark request in the same way as CheckInit.
 func CheckWatermark(r *spexv1.SetWatermarkRequest) error {
 	var c checks
 	c.namespace(&r.Namespace)
-	c.add(spec.CheckSource("source", r.Source))
-	if len(r.Specs) > maxSourceSpecs {
-		c.add(OverLimit("specs", fmt.Sprintf("are %d, the limit is %d", len(r.Specs), maxSourceSpecs), "divide the source"))
+	c.source(r.Source, r.Specs)
+	c.moment("read_until", r.ReadUntil)
+	c.remark("waits_for", cmp.Or(r.WaitsFor, "nothing"), MaxSourceReasonBytes, "")
+	c.remark("gap_reason", cmp.Or(r.GapReason, "none"), MaxSourceReasonBytes, "")
+	return c.err
+}
+
+// source checks the name of a source, and the specifications that it has steps for.
+func (c *checks) source(name string, specs []string) {
+	c.add(spec.CheckSource("source", name))
+	if len(specs) > maxSourceSpecs {
+		c.add(OverLimit("specs", fmt.Sprintf("are %d, the limit is %d", len(specs), maxSourceSpecs), "divide the source"))
 	}
-	for _, name := range r.Specs {
+	for _, name := range specs {
 		c.add(spec.CheckSpecName("specs", name))
 	}
-	c.moment("read_until", r.ReadUntil)
-	return c.err
 }

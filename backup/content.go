@@ -30,7 +30,7 @@ type content struct {
 	versions map[fsm.SpecKey]*version
 	tallies  map[specName]*statev1.TallyRecord
 	tokens   []*statev1.Record
-	// ledger adds up those of the shards, and decisions has the states of deviations and the watermarks.
+	// ledger adds up those of the shards, and decisions has the states of deviations, and the watermarks and memos of sources.
 	ledger    ledger.Ledger
 	decisions []*statev1.Record
 	// loose has the records that one shard must get, whichever: what the catalog had perhaps not received.
@@ -283,7 +283,7 @@ func (b *catalogReader) read(rec *statev1.Record) error {
 	case *statev1.Record_Watermark:
 		kind.Watermark.CatchingUp = true // its source has to bring what came since
 		b.decisions = append(b.decisions, rec)
-	case *statev1.Record_Decision:
+	case *statev1.Record_Decision, *statev1.Record_Memo:
 		b.decisions = append(b.decisions, rec)
 	case *statev1.Record_Token:
 		b.tokens = append(b.tokens, rec)

@@ -43,6 +43,7 @@ type Catalog struct {
 	// decisions is empty before feature.Triage.
 	decisions  decisions
 	watermarks watermarks
+	memos      memos
 	// erasures wait for shards, the oldest first. They are replaced, never changed.
 	erasures []*statev1.PendingErasure
 	placing
@@ -79,7 +80,7 @@ func NewCatalog() *Catalog {
 		holders: callers.NewHolders(),
 		reports: reports.New(),
 
-		decisions: newDecisions(), watermarks: newWatermarks(),
+		decisions: newDecisions(), watermarks: newWatermarks(), memos: newMemos(),
 	}
 }
 
@@ -152,6 +153,8 @@ func (c *Catalog) applyCommand(cmd *statev1.Command) Result {
 		return c.applyMark(kind.MarkDeviations, cmd.GetPrincipal())
 	case *statev1.Command_SetWatermarks:
 		return c.applyWatermarks(kind.SetWatermarks)
+	case *statev1.Command_SetMemo:
+		return c.applyMemo(kind.SetMemo)
 	case *statev1.Command_BeginMigration:
 		return c.done(kind.BeginMigration.GetVersion(), true)
 	}
@@ -172,6 +175,7 @@ func (c *Catalog) supports(cmd *statev1.Command) bool {
 		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote, *statev1.Command_Erase, *statev1.Command_BeginMigration,
 		*statev1.Command_BeginRestore, *statev1.Command_EndRestore, *statev1.Command_RestoreRecords, *statev1.Command_RecordBackup,
 		*statev1.Command_SetShards, *statev1.Command_BeginSplit, *statev1.Command_FinishSplit, *statev1.Command_MarkDeviations, *statev1.Command_SetWatermarks,
+		*statev1.Command_SetMemo,
 		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode, *statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
 		return true
 	}

@@ -32,7 +32,7 @@ func (c *Catalog) Snapshot() Snapshot {
 	stage, placements, nodes, specs := c.stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
 	log := c.reports.Clone()
 	tokens, changes, notes, decided := c.holders.Tokens(), c.changes, c.notes, c.decisions.Copy()
-	marks := c.watermarks.Copy()
+	marks, memos := c.watermarks.Copy(), c.memos.Copy()
 	var models []*catalogModel
 	c.models.Scan(func(m *catalogModel) bool {
 		pinned := *m
@@ -95,6 +95,11 @@ func (c *Catalog) Snapshot() Snapshot {
 		}); err != nil {
 			return err
 		}
+		if err := each(memos, func(m *statev1.SourceMemo) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Memo{Memo: m}})
+		}); err != nil {
+			return err
+		}
 		if err := each(decided, func(d *statev1.Decision) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Decision{Decision: d}})
 		}); err != nil {
@@ -153,7 +158,7 @@ func (c *Catalog) Restore(r io.Reader) error {
 	c.shards, c.replicas, c.featureLevel = next.shards, next.replicas, next.featureLevel
 	c.settings, c.reports = next.settings, next.reports
 	c.slots, c.shardOf, c.nodes, c.placements = next.slots, next.shardOf, next.nodes, next.placements
-	c.specs, c.models, c.decisions, c.watermarks = next.specs, next.models, next.decisions, next.watermarks
+	c.specs, c.models, c.decisions, c.watermarks, c.memos = next.specs, next.models, next.decisions, next.watermarks, next.memos
 	c.holders, c.changes, c.holdersChanged = next.holders, next.changes, next.applied
 	c.placing, c.recovery, c.notes = next.placing, next.recovery, next.notes
 	c.erased, c.erasures, c.growth = next.erased, next.erasures, next.growth
@@ -274,6 +279,8 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 		}
 	case *statev1.Record_Watermark:
 		b.watermarks.Set(kind.Watermark)
+	case *statev1.Record_Memo:
+		b.memos.Set(kind.Memo)
 	case *statev1.Record_Decision:
 		b.decisions.Set(kind.Decision)
 	case *statev1.Record_Erasure:

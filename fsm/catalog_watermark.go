@@ -70,8 +70,11 @@ func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) Result {
 		if w.CatchingUp {
 			w.Until = old.GetUntil()
 		}
-		if w.LostTime = c.now; w.Skipped|w.Gaps == 0 || w.Skipped == old.GetSkipped() && w.Gaps == old.GetGaps() {
-			w.Skipped, w.Gaps, w.LostTime = old.GetSkipped(), old.GetGaps(), old.GetLostTime()
+		if w.LostTime = c.now; w.Skipped == 0 || w.Skipped == old.GetSkipped() && w.SkippedRun == old.GetSkippedRun() {
+			w.Skipped, w.SkippedRun, w.LostTime = old.GetSkipped(), old.GetSkippedRun(), old.GetLostTime()
+		}
+		if w.GapTime = c.now; w.Gaps == 0 || w.Gaps == old.GetGaps() && w.GapRun == old.GetGapRun() {
+			w.Gaps, w.GapRun, w.GapTime, w.GapReason = old.GetGaps(), old.GetGapRun(), old.GetGapTime(), old.GetGapReason()
 		}
 		c.watermarks.Set(w)
 	}

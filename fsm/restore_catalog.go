@@ -97,6 +97,7 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
 	c.models.Clear()
 	c.decisions.Clear()
 	c.watermarks.Clear()
+	c.memos.Clear()
 	c.settings = SettingsOf(next.GetSettings())
 	c.reports.Retain(c.settings.ReportRetention)
 	c.now = max(c.now, min(next.GetTimeUnixNano(), maxTime))
@@ -132,6 +133,7 @@ func (c *Catalog) applyEndRestore(e *statev1.EndRestore) Result {
 		c.models.Clear()
 		c.decisions.Clear()
 		c.watermarks.Clear()
+		c.memos.Clear()
 	}
 	if c.level >= feature.Triage {
 		c.noteOldDeletions()

@@ -67,6 +67,8 @@ var Methods = map[string]Method{
 	spexv1.CountService_CountInstances_FullMethodName: {Role: auth.Reader, Place: Filtered},
 
 	spexv1.SourceService_SetWatermark_FullMethodName: {Role: auth.Writer, Place: Filtered},
+	spexv1.SourceService_SetMemo_FullMethodName:      {Role: auth.Writer, Place: Filtered},
+	spexv1.SourceService_ListMemos_FullMethodName:    {Role: auth.Writer, Place: Filtered},
 
 	spexv1.TriageService_MarkDeviations_FullMethodName: {Role: auth.Owner, Place: Filtered},
 	// Its response has only what the caller may read.

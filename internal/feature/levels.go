@@ -104,6 +104,8 @@ const (
 	// Readings: the steps of spex ingest say how they were read. A shard counts those that it drops, and replaces the instances of a
 	// source that is read again.
 	Readings = 9
+	// Memos: the catalog keeps the memos of sources.
+	Memos = 9
 	// Past: a request can tell the past of its instance, count once for a row, and name related instances. A migration keeps the
 	// totals that it carries known, whatever gaps the history has.
 	Past = 9

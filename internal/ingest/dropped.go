@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/client"
@@ -67,6 +68,8 @@ func (p *Pipeline) sayOnce(note string, args ...any) {
 func (p *Pipeline) noteGap(note string) {
 	p.count(func(*Counts) {
 		p.gaps++
+		p.gapReason = strings.TrimPrefix(note, "gap: ")
+		p.opened.Add(1)
 		p.sayOnce(note)
 	})
 }

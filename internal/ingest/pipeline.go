@@ -46,6 +46,8 @@ type Options struct {
 	Namespace string
 	// SetWatermark is that of the client. With nil, deadlines do not wait for the source.
 	SetWatermark func(context.Context, *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
+	// Memos keeps what the source remembers. With nil, it remembers nothing.
+	Memos Memos
 	// MoreFollows keeps deadlines waiting at the end of the input.
 	MoreFollows bool
 	// ReadAgain reads the source from its start, and has Spex judge its instances anew.
@@ -60,6 +62,7 @@ type Options struct {
 type Pipeline struct {
 	Options
 	progress *progress
+	mark     *watermark
 	source   source.Source
 	queue    *queue
 	specs    specs
@@ -68,7 +71,10 @@ type Pipeline struct {
 	readings    readings
 	// recognised is when the cluster was last found to be that.
 	recognised atomic.Pointer[time.Time]
-	skipped    skipped
+	keepsMemos atomic.Bool
+	// opened counts the news of gaps.
+	opened  atomic.Int64
+	skipped skipped
 	// fail ends the run.
 	fail   context.CancelCauseFunc
 	failed context.Context
@@ -82,11 +88,12 @@ type Pipeline struct {
 	mu     sync.Mutex // guards the fields below
 	counts Counts
 	// gaps counts those that the source does not know of.
-	gaps int
+	gaps      int
+	gapReason string
 	// reported is set once the source has reported its status.
 	reported bool
-	// waits has, for each lane and last for the start, why it waits for Spex.
-	waits [lanes + 1]string
+	// waits has, for each lane, for the start and for the memo, why it waits for Spex.
+	waits [memoLane + 1]string
 	// said has when each reason to wait was last logged, in the present outage.
 	said map[typesv1.Reason]time.Time
 	// noted has the warnings of dropped.go that are in the log.
@@ -111,6 +118,7 @@ func New(o Options) (*Pipeline, error) {
 		}
 		p.readings.again = time.Now().UnixNano()
 	}
+	p.mark = &watermark{Pipeline: p}
 	p.specs = specs{cluster: o.Cluster, mapping: o.Mapping, log: o.Log, declare: p.declare, known: map[string]*typesv1.Specification{}, said: map[string]bool{}}
 	for _, def := range o.Specifications {
 		p.specs.use(def.GetName(), def)
@@ -118,6 +126,9 @@ func New(o Options) (*Pipeline, error) {
 	options := source.Options{ReadOnly: o.Look != nil, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
 	if !options.ReadOnly {
 		options.Destination = &p.destination
+	}
+	if o.Memos != nil {
+		options.Memory = memory{p}
 	}
 	var err error
 	p.source, err = o.Mapping.Open(options)
@@ -139,7 +150,7 @@ func (p *Pipeline) Run(ctx context.Context) error {
 		resyncer.Resync()
 		dropped := p.Counts().Waiting
 		p.queue = newQueue()
-		p.count(func(c *Counts) { c.Steps, p.waits = c.Steps-dropped, [lanes + 1]string{} })
+		p.count(func(c *Counts) { c.Steps, p.waits = c.Steps-dropped, [memoLane + 1]string{} })
 	}
 }
 
@@ -173,7 +184,8 @@ func (p *Pipeline) run(ctx context.Context) error {
 			running.Go(func() { p.send(p.failed, i) })
 		}
 	}
-	mark := watermark{Pipeline: p}
+	mark := &watermark{Pipeline: p, run: uint64(time.Now().UnixNano())}
+	p.mark = mark
 	var marking sync.WaitGroup
 	if p.SetWatermark != nil {
 		mark.begin(reading)
@@ -187,10 +199,10 @@ func (p *Pipeline) run(ctx context.Context) error {
 		}
 		stop()
 	}
-	flushed := sink{p}.Flush(p.failed)
+	flushed := p.flush(p.failed)
 	stop()
 	marking.Wait()
-	ended := mark.end(context.WithoutCancel(ctx), whole && flushed == nil && context.Cause(p.failed) == nil && !p.MoreFollows, err != nil)
+	ended := mark.end(context.WithoutCancel(ctx), whole && flushed == nil && context.Cause(p.failed) == nil && !p.MoreFollows, err)
 	p.warnOfUnused()
 	if p.readings.endsEarly() {
 		p.noteGap(noteEndsEarly)
@@ -221,6 +233,9 @@ type sink struct{ *Pipeline }
 
 // Put implements source.Sink.
 func (p sink) Put(ctx context.Context, r source.Record) error {
+	if err := p.mark.tellGaps(ctx); err != nil {
+		return err
+	}
 	if err := p.wait(ctx, p.queue.hasRoom); err != nil {
 		return err
 	}
@@ -260,6 +275,13 @@ func (p sink) Mark(stored func()) { p.queue.mark(stored) }
 
 // Flush implements source.Sink.
 func (p sink) Flush(ctx context.Context) error {
+	if err := p.mark.tellGaps(ctx); err != nil {
+		return err
+	}
+	return p.flush(ctx)
+}
+
+func (p *Pipeline) flush(ctx context.Context) error {
 	if done, _ := p.queue.isEmpty(); done {
 		return nil
 	}

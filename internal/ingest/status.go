@@ -65,6 +65,7 @@ func (p *Pipeline) Counts() Counts {
 	defer p.mu.Unlock()
 	c := p.counts
 	c.Conformance, c.WaitsFor = maps.Clone(c.Conformance), cmp.Or(p.waits[:]...)
+	c.Source.GapReason = p.gapReason
 	if c.Source.Gaps += p.gaps; p.Look == nil {
 		c.Waiting = c.Steps - c.Refused
 		for _, n := range c.Effects {
@@ -144,6 +145,10 @@ func (p sink) Report(s source.Status) {
 	}
 	if s.Standby && !p.counts.Source.Standby {
 		p.Log.Info("standing by: another copy of this mapping does the work")
+	}
+	if s.Gaps > p.counts.Source.Gaps {
+		p.gapReason = s.GapReason
+		p.opened.Add(1)
 	}
 	p.counts.Source, p.reported = s, true
 }

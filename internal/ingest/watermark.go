@@ -1,15 +1,19 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/sys/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -84,14 +88,20 @@ func (p sink) Reached(at time.Time, sure bool) {
 	}
 }
 
-// watermark tells Spex how far one run has read. It is for one goroutine at a time.
+// watermark tells Spex how far one run has read. tellGaps may be called while keep runs.
 type watermark struct {
 	*Pipeline
+	run uint64
+	// told is how much of Pipeline.opened Spex has heard of, or has refused to.
+	told atomic.Int64
+
+	sending sync.Mutex // guards the fields below while keep runs
 	// kept is set once Spex may have a watermark of the run, failing while the log says that it takes none.
 	kept, failing bool
 	sent          time.Time
-	// lost is the sum of the counts that were sent.
-	lost uint64
+	// said is the last news that was sent, and stopped why the source has ended the run.
+	said    news
+	stopped error
 	// found is what Spex had of the mapping before the run. It is nil unless the first request has succeeded.
 	found *spexv1.SetWatermarkResponse
 }
@@ -103,34 +113,76 @@ func (w *watermark) begin(ctx context.Context) { w.found = w.send(ctx, time.Time
 func (w *watermark) keep(ctx context.Context) {
 	for signal.Sleep(ctx, watermarkEvery) == nil {
 		_, done := w.queue.steps()
+		w.sending.Lock()
 		// A copy that stands by has nothing to say, and must not overrule the one that works.
-		if at := w.progress.until(done); w.failing || !at.Equal(w.sent) || w.losses(&spexv1.SetWatermarkRequest{}) != w.lost {
+		if at := w.progress.until(done); w.failing || !at.Equal(w.sent) || w.news() != w.said {
 			w.send(ctx, at)
 		}
+		w.sending.Unlock()
 	}
 }
 
-// losses adds to a request what the run has skipped or lost, and returns the sum.
-func (w *watermark) losses(req *spexv1.SetWatermarkRequest) uint64 {
+// tellGaps returns once Spex knows of all gaps. What a source does after a gap may hide it from the next run.
+func (w *watermark) tellGaps(ctx context.Context) error {
+	for w.SetWatermark != nil && w.told.Load() < w.opened.Load() {
+		w.sending.Lock()
+		w.send(ctx, w.sent)
+		w.sending.Unlock()
+		switch {
+		case w.told.Load() >= w.opened.Load():
+		case w.failed.Err() != nil:
+			return context.Cause(w.failed)
+		case signal.Sleep(ctx, retryEvery) != nil:
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// news is what a run has not checked, and why.
+type news struct {
+	skipped, gaps       uint64
+	waitsFor, gapReason string
+}
+
+func (w *watermark) news() news {
 	c := w.Counts()
-	req.Skipped, req.Gaps = uint64(c.Bad+c.Refused+c.Unplaced), uint64(c.Source.Gaps)
-	return req.Skipped + req.Gaps
+	n := news{skipped: uint64(c.Bad + c.Refused + c.Unplaced), gaps: uint64(c.Source.Gaps), gapReason: shorten(c.Source.GapReason)}
+	if err := cmp.Or(w.stopped, c.Source.Err); err != nil {
+		n.waitsFor = shorten(err.Error())
+	}
+	return n
+}
+
+// shorten makes a reason fit for a request.
+func shorten(text string) string {
+	if len(text) > api.MaxSourceReasonBytes {
+		text = text[:api.MaxSourceReasonBytes-3] + "..."
+	}
+	return strings.ToValidUTF8(text, "")
 }
 
 func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermarkResponse {
-	req := &spexv1.SetWatermarkRequest{Source: w.Mapping.Name, Specs: w.Mapping.Specs()}
+	opened, n := w.opened.Load(), w.news()
+	req := &spexv1.SetWatermarkRequest{
+		Source: w.Mapping.Name, Specs: w.Mapping.Specs(), Run: w.run, Skipped: n.skipped, Gaps: n.gaps, WaitsFor: n.waitsFor, GapReason: n.gapReason,
+	}
 	if until := at.Add(-w.Mapping.Delay); until.Unix() > 0 {
 		req.ReadUntil = timestamppb.New(until)
 	}
 	brief, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
-	lost := w.losses(req)
 	resp, err := w.SetWatermark(brief, req)
 	w.kept = w.kept || !errors.Is(err, client.ErrFeatureLevel)
-	switch failure, _ := errors.AsType[*client.Error](err); {
+	failure, _ := errors.AsType[*client.Error](err)
+	outage := err != nil && (brief.Err() != nil || failure != nil && failure.Temporary())
+	if !outage {
+		w.told.Store(opened)
+	}
+	switch {
 	case err == nil:
-		w.sent, w.lost = at, lost
-	case w.failing || brief.Err() != nil || failure != nil && failure.Temporary(): // the lanes report outages
+		w.sent, w.said = at, n
+	case w.failing || outage: // the lanes report outages
 	case errors.Is(err, client.ErrFeatureLevel):
 		w.Log.Warn("until all servers are upgraded, deadlines and timeouts count from the arrival of a step, so those that passed before it are missed", "error", w.Describe(err))
 	default:
@@ -142,9 +194,9 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 
 // end removes the watermark if the whole input is stored, or if the source could not be opened at the first start. Otherwise it says that
 // deadlines wait. A run that ends does not remove the watermark of one that followed its source.
-func (w *watermark) end(ctx context.Context, complete, failed bool) error {
+func (w *watermark) end(ctx context.Context, complete bool, failure error) error {
 	release := "spex ingest release " + w.Mapping.Name
-	stillborn := failed && w.found != nil && !w.found.GetKnown() && w.sent.IsZero() && w.Counts().Records == 0
+	stillborn := failure != nil && w.found != nil && !w.found.GetKnown() && w.sent.IsZero() && w.Counts().Records == 0
 	switch followed := w.found.GetEarlierUntil(); {
 	case !w.kept:
 		return nil
@@ -153,7 +205,10 @@ func (w *watermark) end(ctx context.Context, complete, failed bool) error {
 		w.Log.Warn("another run of this mapping was following its source, and deadlines and timeouts still wait for that; if it is gone for good, run '" + release + "'")
 		return nil
 	case !complete && !stillborn:
-		if !w.failing && w.losses(&spexv1.SetWatermarkRequest{}) != w.lost {
+		if w.stopped = failure; failure != nil && w.Mapping.StopOnBadRecord && w.news().skipped > 0 { // the error may quote the record
+			w.stopped = errors.New("stopped at a bad record")
+		}
+		if !w.failing && w.news() != w.said {
 			w.send(ctx, w.sent)
 		}
 		w.Log.Info("deadlines and timeouts wait until this mapping runs again; if it will not, run '" + release + "'")

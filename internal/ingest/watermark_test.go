@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/ingest/source"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -29,6 +31,12 @@ func (r *rig) watermarks(before *spexv1.SetWatermarkResponse) func() string {
 		}
 		if req.GetSkipped() > 0 {
 			text += fmt.Sprint(" skipped ", req.GetSkipped())
+		}
+		if req.GetGaps() > 0 {
+			text += fmt.Sprint(" gaps ", req.GetGaps(), ": ", req.GetGapReason())
+		}
+		if req.GetWaitsFor() != "" {
+			text += ", " + req.GetWaitsFor()
 		}
 		r.with(func() { said = append(said, text) })
 		return before, nil
@@ -102,8 +110,8 @@ func TestARunLeavesOnlyTheWatermarksThatAreNeeded(t *testing.T) {
 		want            string
 	}{
 		"a mistyped path":            {err: fs.ErrNotExist, want: "[catching up ended]"},
-		"a file that is gone":        {known: true, err: fs.ErrNotExist, want: "[catching up]"},
-		"a failure after a record":   {read: `{"id":1}`, err: fs.ErrClosed, want: "[catching up catching up skipped 1]"},
+		"a file that is gone":        {known: true, err: fs.ErrNotExist, want: "[catching up catching up, file does not exist]"},
+		"a failure after a record":   {read: `{"id":1}`, err: fs.ErrClosed, want: "[catching up catching up skipped 1, file already closed]"},
 		"the last run of a backfill": {known: true, want: "[catching up ended]"},
 		"beside a stopped follower":  {known: true, followed: true, want: "[catching up -1h0m0s]"},
 	} {
@@ -124,4 +132,35 @@ func TestARunLeavesOnlyTheWatermarksThatAreNeeded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSpexHearsOfAGapBeforeWhatFollowsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "")
+		said := r.watermarks(&spexv1.SetWatermarkResponse{})
+		take, refusals := r.SetWatermark, 0
+		r.SetWatermark = func(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+			if req.GetGaps() > 0 && refusals < 3 {
+				refusals++
+				return nil, &client.Error{Reason: typesv1.Reason_REASON_UNAVAILABLE}
+			}
+			return take(ctx, req)
+		}
+		r.source = readFunc(func(ctx context.Context, s source.Sink) error {
+			s.Report(source.Status{Err: errors.New(strings.Repeat("é", 600))})
+			time.Sleep(time.Minute)
+			if got := said(); got != "[catching up catching up, "+strings.Repeat("é", 510)+"...]" {
+				t.Errorf("while the source waits: %s", got)
+			}
+			s.Report(source.Status{Gaps: 1, GapReason: "it was dropped"})
+			err := s.Put(ctx, source.Record{JSON: ofTwenty(1)})
+			if got := said(); !strings.HasPrefix(got, "[catching up gaps 1: it was dropped") {
+				t.Errorf("when the next record is taken: %s", got)
+			}
+			return err
+		})
+		if err := r.Pipeline.Run(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
 }

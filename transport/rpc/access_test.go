@@ -164,6 +164,10 @@ func aboutShop(m proto.Message) proto.Message {
 		m.Ids = []string{"x"}
 	case *spexv1.SetWatermarkRequest:
 		m.Source = "s"
+	case *spexv1.SetMemoRequest:
+		m.Source, m.Specs, m.Memo = "s", []string{"order"}, &spexv1.Memo{Key: "k"}
+	case *spexv1.ListMemosRequest:
+		m.Source = "s"
 	case *spexv1.MarkDeviationsRequest:
 		m.Ids, m.State = []string{"0123456789"}, "fixed"
 	case *spexv1.CallsRequest:

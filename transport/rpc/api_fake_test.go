@@ -404,3 +404,11 @@ func (b *fakeBackend) ListNamespaces(ctx context.Context, r *spexv1.ListNamespac
 		{Name: "bank", Specs: []string{"loan"}}, {Name: "shop", Specs: []string{"cart", "order"}},
 	}})
 }
+
+func (b *fakeBackend) SetMemo(ctx context.Context, r *spexv1.SetMemoRequest) (*spexv1.SetMemoResponse, error) {
+	return fakeAnswer(b.enter(ctx, "SetMemo", r), &spexv1.SetMemoResponse{})
+}
+
+func (b *fakeBackend) ListMemos(ctx context.Context, r *spexv1.ListMemosRequest) (*spexv1.ListMemosResponse, error) {
+	return fakeAnswer(b.enter(ctx, "ListMemos", r), &spexv1.ListMemosResponse{})
+}

@@ -10,6 +10,8 @@ import (
 // Sources is an optional part of a Backend. NewAPIServer serves SourceService for a backend that has it.
 type Sources interface {
 	SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error)
+	SetMemo(ctx context.Context, req *spexv1.SetMemoRequest) (*spexv1.SetMemoResponse, error)
+	ListMemos(ctx context.Context, req *spexv1.ListMemosRequest) (*spexv1.ListMemosResponse, error)
 }
 
 // sourceServer serves SourceService.
@@ -24,4 +26,20 @@ func (s *sourceServer) SetWatermark(ctx context.Context, req *spexv1.SetWatermar
 		return nil, err
 	}
 	return s.backend.SetWatermark(ctx, req)
+}
+
+// SetMemo keeps the memo of a source.
+func (s *sourceServer) SetMemo(ctx context.Context, req *spexv1.SetMemoRequest) (*spexv1.SetMemoResponse, error) {
+	if err := api.CheckSetMemo(req); err != nil {
+		return nil, err
+	}
+	return s.backend.SetMemo(ctx, req)
+}
+
+// ListMemos returns the memos of a source.
+func (s *sourceServer) ListMemos(ctx context.Context, req *spexv1.ListMemosRequest) (*spexv1.ListMemosResponse, error) {
+	if err := api.CheckListMemos(req); err != nil {
+		return nil, err
+	}
+	return s.backend.ListMemos(ctx, req)
 }

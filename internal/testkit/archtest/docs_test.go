@@ -37,6 +37,8 @@ var limits = map[string]any{
 	"spec.MaxBatch":                 spec.MaxBatch,
 	"api.MaxAfter":                  api.MaxAfter,
 	"fsm.MaxWatermarks":             fsm.MaxWatermarks,
+	"fsm.MaxMemos":                  fsm.MaxMemos,
+	"api.MaxMemoBytes":              api.MaxMemoBytes,
 	"fsm.MaxSources":                fsm.MaxSources,
 	"fsm.MaxSourceMarks":            fsm.MaxSourceMarks,
 	"spec.MaxSourceBytes":           spec.MaxSourceBytes,

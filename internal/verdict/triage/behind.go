@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spexio/spex/internal/text/wording"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -19,13 +20,16 @@ const stillFor, behindBy = 10 * time.Second, 5 * time.Minute
 func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	for _, w := range marks {
 		still, at := now.Sub(time.Unix(0, w.Time)) > stillFor, time.Unix(0, w.Until)
-		if !w.CatchingUp && (!still && now.Sub(at) <= behindBy || req.GetUntil() != nil && !req.GetUntil().AsTime().After(at)) {
+		if !w.CatchingUp && (!still && w.WaitsFor == "" && now.Sub(at) <= behindBy || req.GetUntil() != nil && !req.GetUntil().AsTime().After(at)) {
 			continue
 		}
 		b := &spexv1.BlindSpot{Kind: SourceBehind, Spec: w.Spec, Source: w.Source, Since: Timestamp(w.Until)}
 		why := fmt.Sprintf("the source %q is behind, and deadlines wait for it.", w.Source)
 		if still {
 			why = fmt.Sprintf("the source %q is behind or stopped, and deadlines wait for it. If it is gone for good, see 'spex ingest release'.", w.Source)
+		}
+		if w.WaitsFor != "" {
+			why += " It says: " + sentence(w.WaitsFor)
 		}
 		b.Text = "Not checked" + since(b) + ": " + why
 		list = append(list, b)
@@ -35,21 +39,31 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 
 // sourcesLost has a blind spot for each source that has skipped or lost records in the time of a request, or else in the last day.
 func sourcesLost(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
+	from := max(1, cmp.Or(nanos(req.GetSince()), now.Add(-quiet).UnixNano()))
 	for _, w := range marks {
-		if w.LostTime == 0 || w.LostTime < cmp.Or(nanos(req.GetSince()), now.Add(-quiet).UnixNano()) {
-			continue
-		}
+		b := &spexv1.BlindSpot{Kind: SourceLost, Spec: w.Spec, Source: w.Source}
 		var lost []string
-		if w.Skipped > 0 {
-			lost = append(lost, "skipped "+wording.Count(w.Skipped, "record"))
+		var why string
+		if w.LostTime >= from {
+			b.Count, lost = w.Skipped, append(lost, "skipped "+wording.Count(w.Skipped, "record"))
 		}
-		if w.Gaps > 0 {
-			lost = append(lost, "had "+wording.Count(w.Gaps, "gap"))
+		if w.GapTime >= from {
+			if b.Count, lost = b.Count+w.Gaps, append(lost, "had "+wording.Count(w.Gaps, "gap")); w.GapReason != "" {
+				why = " The last gap: " + sentence(w.GapReason)
+			}
 		}
-		list = append(list, &spexv1.BlindSpot{Kind: SourceLost, Spec: w.Spec, Source: w.Source, Count: w.Skipped + w.Gaps, Text: fmt.Sprintf(
-			"The source %q has %s, last at %s: its log says where.", w.Source, strings.Join(lost, " and "), time.Unix(0, w.LostTime).UTC().Format("2006-01-02 15:04:05Z"))})
+		if len(lost) > 0 {
+			last := time.Unix(0, max(w.LostTime, w.GapTime)).UTC().Format("2006-01-02 15:04:05Z")
+			b.Text = fmt.Sprintf("The source %q has %s, last at %s: its log says where.%s", w.Source, strings.Join(lost, " and "), last, why)
+			list = append(list, b)
+		}
 	}
 	return list
+}
+
+// sentence puts what a source says on one line, with a full stop.
+func sentence(text string) string {
+	return strings.TrimSuffix(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " "), ".") + "."
 }
 
 // since says from when on the oldest of some sources has not been read.

@@ -142,7 +142,7 @@ func runIngest(ctx context.Context, a *cli.App, path string, o ingestOptions) er
 		return err
 	}
 	return a.WithQuietClient(ctx, max(a.Options.Timeout/3, cli.MinAttempt), func(c *client.Client) error {
-		options.Cluster, options.ReadAgain = c, o.readAgain
+		options.Cluster, options.Memos, options.ReadAgain = c, c, o.readAgain
 		options.SetWatermark, options.MoreFollows = c.SetWatermark, o.moreFollows
 		var before view.Standing
 		if o.gates.Deviation {

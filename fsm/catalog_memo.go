@@ -1,0 +1,91 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/tidwall/btree"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// MaxMemos bounds the memos of the sources of one namespace.
+const MaxMemos = 1024
+
+// memos has what sources remember. A memo says what the positions of its source mean, and these outlast its watermark and even its
+// specifications. So it goes only to make room. The messages are never changed.
+type memos struct {
+	*btree.BTreeG[*statev1.SourceMemo]
+}
+
+func newMemos() memos {
+	return memos{newTree(func(a, b *statev1.SourceMemo) bool {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Key, b.Key)) < 0
+	})}
+}
+
+// of lists the memos of a namespace, for one source unless that is empty.
+func (all memos) of(namespace, source string) (list []*statev1.SourceMemo) {
+	all.Ascend(&statev1.SourceMemo{Namespace: namespace, Source: source}, func(m *statev1.SourceMemo) bool {
+		if m.Namespace != namespace || source != "" && m.Source != source {
+			return false
+		}
+		list = append(list, m)
+		return true
+	})
+	return list
+}
+
+// spareMemo returns the oldest of some memos that may make room for another: one of the same source and specifications, or of a source
+// that has ended. It returns nil if there is none.
+func spareMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, marks []*statev1.Watermark) (oldest *statev1.SourceMemo) {
+	running := map[string]bool{}
+	for _, w := range marks {
+		running[w.Source] = true
+	}
+	for _, m := range list {
+		if (!running[m.Source] || m.Source == next.Source && slices.Equal(m.Specs, next.Specs)) && (oldest == nil || m.Time < oldest.Time) {
+			oldest = m
+		}
+	}
+	return oldest
+}
+
+// applyMemo keeps a memo. The result counts as changed if the catalog has this memo afterwards.
+func (c *Catalog) applyMemo(m *statev1.SourceMemo) Result {
+	if c.level < feature.Memos {
+		return Result{Err: feature.Refusal("a memo needs", feature.Memos, c.level, feature.UpgradeAll)}
+	}
+	old, has := c.memos.Get(m)
+	if has && old.Revision >= m.GetRevision() {
+		return c.done(old.Revision, old.Revision == m.GetRevision() && bytes.Equal(old.Content, m.GetContent()))
+	}
+	if !has {
+		if !slices.ContainsFunc(m.GetSpecs(), func(name string) bool { return len(c.versions(m.GetNamespace(), name)) > 0 }) {
+			return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "the namespace %q has none of the specifications %q: apply them first", m.GetNamespace(), m.GetSpecs())
+		}
+		if all := c.memos.of(m.GetNamespace(), ""); len(all) >= MaxMemos {
+			spare := spareMemo(all, m, c.watermarks.of(m.GetNamespace(), ""))
+			if spare == nil {
+				return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+					"the sources of the namespace %q have %d memos, which is the limit: end those that are gone with 'spex ingest release'", m.GetNamespace(), MaxMemos)
+			}
+			c.memos.Delete(spare)
+		}
+	}
+	m = proto.CloneOf(m)
+	m.Time = c.now
+	c.memos.Set(m)
+	return c.done(m.Revision, true)
+}
+
+// Memos lists the memos of a source by their keys. The caller must not change the messages.
+func (c *Catalog) Memos(namespace, source string) []*statev1.SourceMemo {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.memos.of(namespace, source)
+}

@@ -1,0 +1,70 @@
+package fsm
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+	"time"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// memo returns whether the catalog has kept a memo, or the reason of its refusal.
+func (w *tills) memo(spec, source, key string, revision uint64, content string) string {
+	res := w.c.applyMemo(&statev1.SourceMemo{Namespace: "default", Source: source, Key: key, Specs: []string{spec}, Revision: revision, Content: []byte(content)})
+	if res.Err != nil {
+		return res.Err.Reason.String()
+	}
+	return fmt.Sprint(res.Value.(*CatalogResult).Changed)
+}
+
+func TestAMemoGivesWayOnlyToALaterOne(t *testing.T) {
+	w := newTills(t, "")
+	w.want("without a specification", w.memo("other", "orders", "db", 1, "a"), "REASON_SPECIFICATION_NOT_FOUND")
+	w.want("the first", w.memo("till", "orders", "db", 5, "a"), "true")
+	w.want("a repetition", w.memo("till", "orders", "db", 5, "a"), "true")
+	w.want("a rival", w.memo("till", "orders", "db", 5, "b"), "false")
+	w.want("an earlier one", w.memo("till", "orders", "db", 4, "c"), "false")
+	w.want("a later one", w.memo("till", "orders", "db", 6, "d"), "true")
+	w.want("another source", w.memo("till", "orders2", "db", 1, "e"), "true")
+	next := NewCatalog()
+	if err := next.Restore(bytes.NewReader(dump(w, w.c))); err != nil {
+		t.Fatal(err)
+	}
+	if got := next.Memos("default", "orders"); len(got) != 1 || string(got[0].Content) != "d" {
+		t.Errorf("after a snapshot: %v", got)
+	}
+	w.c.level = 8
+	w.want("below its level", w.memo("till", "orders", "db", 7, "f"), "REASON_FEATURE_LEVEL")
+}
+
+func TestOnlyTheMemoOfAnEndedSourceMakesRoomForAnother(t *testing.T) {
+	w := newTills(t, "")
+	w.mark("running", w.now)
+	for i := range MaxMemos - 1 {
+		w.memo("till", "running", fmt.Sprint(i), 1, "")
+	}
+	w.c.now++
+	w.memo("till", "ended", "db", 1, "")
+	w.mark("second", w.now)
+	w.want("in the place of the ended one", w.memo("till", "second", "db", 1, ""), "true")
+	w.want("that one", len(w.c.Memos("default", "ended")), "0")
+	w.want("while all run", w.memo("till", "third", "db", 1, ""), "REASON_LIMIT_EXCEEDED")
+	w.want("in the place of its own", w.memo("till", "running", "new", 1, ""), "true")
+	w.want("all", len(w.c.memos.of("default", "")), fmt.Sprint(MaxMemos))
+}
+
+func TestTheGapOfAnotherRunIsNews(t *testing.T) {
+	w := newTills(t, "")
+	say := func(m *statev1.Watermark) string {
+		m.Namespace, m.Spec, m.Source = "default", "till", "orders"
+		w.c.now += int64(time.Hour)
+		w.c.applyWatermarks(&statev1.SetWatermarks{Set: []*statev1.Watermark{m}})
+		m = w.c.Watermarks("default", "")[0]
+		return fmt.Sprint(m.Gaps, " ", m.GapReason, " ", time.Duration(w.c.now-m.GapTime))
+	}
+	w.want("the first", say(&statev1.Watermark{Gaps: 1, GapRun: 1, GapReason: "a"}), "1 a 0s")
+	w.want("its repetition", say(&statev1.Watermark{Gaps: 1, GapRun: 1, GapReason: "a"}), "1 a 1h0m0s")
+	w.want("a run that skips", say(&statev1.Watermark{Skipped: 1, SkippedRun: 2, GapRun: 2}), "1 a 2h0m0s")
+	w.want("as many in that run", say(&statev1.Watermark{Gaps: 1, GapRun: 2, GapReason: "b"}), "1 b 0s")
+}
