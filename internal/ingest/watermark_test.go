@@ -153,7 +153,7 @@ func TestSpexHearsOfAGapBeforeWhatFollowsIt(t *testing.T) {
 				t.Errorf("while the source waits: %s", got)
 			}
 			s.Report(source.Status{Gaps: 1, GapReason: "it was dropped"})
-			err := s.Put(ctx, source.Record{JSON: ofTwenty(1)})
+			err := s.Put(ctx, source.Record{JSON: ofTwenty(1), Position: source.Position{Stream: "s"}})
 			if got := said(); !strings.HasPrefix(got, "[catching up gaps 1: it was dropped") {
 				t.Errorf("when the next record is taken: %s", got)
 			}
