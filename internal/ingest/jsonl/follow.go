@@ -170,7 +170,7 @@ func (f *follower) noteOutage(err error) {
 // noteGap reports lines that may be lost.
 func (f *follower) noteGap(message string, args ...any) {
 	f.Log.Warn(message, args...)
-	f.report(func(s *source.Status) { s.Gaps++ })
+	f.report(func(s *source.Status) { s.Gaps, s.GapReason = s.Gaps+1, message })
 }
 
 // sinkError ends the run. Errors of files are waited out.

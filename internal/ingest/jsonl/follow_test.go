@@ -135,7 +135,7 @@ func (w *world) check(gaps int) {
 	w.Helper()
 	w.pass(time.Duration(3+min(len(w.want)/3, 15)) * time.Second)
 	w.with(func() {
-		if !slices.Equal(w.records, w.want) || len(w.bad) > 0 || w.status.Gaps != gaps || w.status.Err != nil || w.status.Lag != int64(0) {
+		if !slices.Equal(w.records, w.want) || len(w.bad) > 0 || w.status.Gaps != gaps || (w.status.GapReason != "") != (gaps > 0) || w.status.Err != nil || w.status.Lag != int64(0) {
 			w.Fatalf("got %v\nwant %v\nbad lines %q, status %+v", w.records, w.want, w.bad, w.status)
 		}
 	})

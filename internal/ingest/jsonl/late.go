@@ -128,7 +128,7 @@ func (l latecomers) readRest(ctx context.Context, left *leftFile, file *logFile)
 	aside := &follower{reader: l.f.reader, order: toTheEnd{}, ids: l.f.ids, sink: unreported{l.f.sink}, cursor: cursor{bookmark: left.bookmark}}
 	err = aside.read(ctx, t)
 	if gaps := aside.status.Gaps; gaps > 0 {
-		l.f.report(func(s *source.Status) { s.Gaps += gaps })
+		l.f.report(func(s *source.Status) { s.Gaps, s.GapReason = s.Gaps+gaps, aside.status.GapReason })
 	}
 	if errors.Is(err, errLeft) {
 		err = nil

@@ -16,7 +16,7 @@ import (
 )
 
 // openCloudEvent returns an event of either mode as the JSON of the structured mode.
-func openCloudEvent(r *kgo.Record) (source.Record, error) {
+func openCloudEvent(r *kgo.Record, _ *trail) (source.Record, error) {
 	var (
 		attributes  object
 		contentType string

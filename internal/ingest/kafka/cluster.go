@@ -24,6 +24,8 @@ type topic struct {
 	// id differs from that of a deleted topic of the same name, if the brokers have ids (Kafka 2.8).
 	id         string
 	partitions int
+	// successor is set if this run has seen the deleted one.
+	successor bool
 }
 
 // topicID writes an id as Kafka's tools do.
@@ -42,6 +44,8 @@ type cluster struct {
 	log    *slog.Logger
 	// known has each topic as it was seen last.
 	known map[string]topic
+	// policies, and the methods that only use client, are for any goroutine.
+	policies policies
 }
 
 // topics returns the topics of the mapping that can be read, and an error about the first of the
@@ -74,8 +78,8 @@ func (c *cluster) topics(ctx context.Context, h *health) (map[string]topic, erro
 				sum := sha256.Sum256([]byte(orEmpty(resp.ClusterID) + "/" + name))
 				t.TopicID = [16]byte(sum[:])
 			}
-			found[name] = topic{id: topicID(t.TopicID), partitions: len(t.Partitions)}
-			c.note(name, found[name], h)
+			c.note(name, topic{id: topicID(t.TopicID), partitions: len(t.Partitions)}, h)
+			found[name] = c.known[name]
 		}
 	}
 	return found, err
@@ -83,10 +87,11 @@ func (c *cluster) topics(ctx context.Context, h *health) (map[string]topic, erro
 
 func (c *cluster) note(name string, now topic, h *health) {
 	before, known := c.known[name]
+	now.successor = before.successor || known && before.id != now.id
 	c.known[name] = now
 	switch {
 	case known && before.id != now.id:
-		h.gap("the topic was deleted and created again", "topic", name)
+		h.gap("the topic "+name+" was deleted and created again", "topic", name)
 	case known && before.partitions < now.partitions:
 		c.log.Warn("partitions were added: the records of an entity whose key moves to another partition may be read out of order",
 			"topic", name, "before", before.partitions, "now", now.partitions)

@@ -15,7 +15,7 @@ type Config struct {
 	// Brokers has HOST:PORT of one or more brokers, which name the others.
 	Brokers []string `yaml:"brokers"`
 	Topics  []string `yaml:"topics"`
-	// Envelope is json (the default), debezium or cloudevents.
+	// Envelope is json (the default), debezium, flattened or cloudevents.
 	Envelope string `yaml:"envelope"`
 	// Types gives Debezium's type, such as Decimal(2), to columns of records that carry no schema.
 	Types map[string]string `yaml:"types"`
@@ -52,6 +52,9 @@ type SASL struct {
 	// PasswordFile is read again for each connection.
 	PasswordFile string `yaml:"password_file"`
 }
+
+// OfRows reports whether the records are changes of rows.
+func (c Config) OfRows() bool { return c.Envelope == "debezium" || c.Envelope == "flattened" }
 
 const defaultSessionTimeout = 15 * time.Second
 

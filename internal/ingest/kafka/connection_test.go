@@ -34,7 +34,7 @@ func TestMistakesInTheConfiguration(t *testing.T) {
 		"brokers: ['ssl://u:" + secret + "@localhost:1'], topics: [j]": "entry 1 is not HOST:PORT",
 		"brokers: [localhost:1], topics: ['jobs.*']":                   `"jobs.*" is no name of a topic`,
 
-		base + "envelope: avro":                                     "give json, debezium or cloudevents",
+		base + "envelope: avro":                                     "give json, debezium, flattened or cloudevents",
 		base + "types: {a: Date}":                                   "only for envelope: debezium",
 		base + "envelope: debezium, types: {a: Decimal}":            "give Decimal(SCALE), Date,",
 		base + "since: yesterday":                                   "such as 2026-01-02",

@@ -1,12 +1,10 @@
 package kafka
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"strings"
 	"time"
 
@@ -23,53 +21,184 @@ const maxSchemaBytes = 8 << 20
 type debezium struct {
 	// types is for records without a schema.
 	types columns
+	reads reads
 	log   *slog.Logger
 	// schemas has the columns by the text of a schema, which every record of a table repeats.
 	schemas     map[string]columns
 	schemaBytes int
+	// warned has the topics and texts of the warnings in the log.
+	warned map[[2]string]bool
 }
 
-func (d *debezium) open(r *kgo.Record) (source.Record, error) {
-	if len(r.Value) == 0 || string(r.Value) == "null" {
-		return source.Record{}, nil // the tombstone after a delete
+func (d *debezium) warnOnce(c *change, warning string) {
+	if which := [2]string{c.Topic, warning}; !d.warned[which] {
+		d.warned[which] = true
+		d.log.Warn(warning, c.place()...)
 	}
-	text, err := jsonObject(r.Value)
+}
+
+// A change is a record of Debezium, whole or flattened, with its rows as they are written.
+type change struct {
+	*kgo.Record
+	op            string
+	before, after gjson.Result
+	// origin is Debezium's source, and schema that of a row.
+	origin, schema gjson.Result
+	flat           bool
+}
+
+// open opens a change in Debezium's own envelope.
+func (d *debezium) open(r *kgo.Record, tr *trail) (source.Record, error) {
+	whole, schema, err := payloadOf(r)
 	if err != nil {
 		return source.Record{}, err
 	}
-	change, schema := unwrap(text)
-	if change.Type == gjson.Null {
-		return source.Record{}, nil // the same, from an old converter
+	if whole.Type == gjson.Null {
+		return d.tombstone(r, tr)
 	}
-	var record source.Record
-	op := change.Get("op").Str
-	switch op {
-	case "c", "u":
-	case "r":
-		record.Kind = source.Snapshot
-	case "d":
-		record.Kind = source.Delete
-	case "t":
-		d.log.Warn("a table was truncated: its instances stay in Spex", "topic", r.Topic, "partition", r.Partition, "offset", r.Offset)
-		return source.Record{}, nil
-	case "m":
-		return source.Record{}, nil // a message in the database's log, about no row
-	default:
-		return source.Record{}, errors.New("the record is no change of Debezium: it has no op of c, u, d or r; for flattened rows, set envelope: json")
+	c := &change{Record: r, schema: schema.Get(`fields.#(field=="after")`)}
+	var o object
+	for name, value := range whole.ForEach {
+		switch name.Str {
+		case "before":
+			c.before = value
+			continue
+		case "after":
+			c.after = value
+			continue
+		case "op":
+			c.op = value.Str
+		case "source":
+			c.origin = value
+		}
+		o.raw(name.Str, value.Raw)
 	}
-	if record.JSON, err = d.withRows(change, schema, op, r.Key); err != nil {
+	record, before, after, err := d.read(c, tr)
+	if err != nil || before == "" {
 		return source.Record{}, err
 	}
-	origin := change.Get("source")
-	if micros := origin.Get("ts_us").Int(); micros > 0 {
-		record.Time = time.UnixMicro(micros).UTC()
-	} else if millis := origin.Get("ts_ms").Int(); millis > 0 {
-		record.Time = time.UnixMilli(millis).UTC()
-	}
-	if op != "r" {
-		record.EventID = changeID(change, origin, op, r.Key)
-	}
+	o.raw("before", before)
+	o.raw("after", after)
+	record.JSON = o.String()
 	return record, nil
+}
+
+// payloadOf returns the value of a record, which is null for a tombstone, and its schema.
+func payloadOf(r *kgo.Record) (payload, schema gjson.Result, err error) {
+	if len(r.Value) == 0 || string(r.Value) == "null" {
+		return payload, schema, nil
+	}
+	text, err := jsonObject(r.Value)
+	if err != nil {
+		return payload, schema, err
+	}
+	if payload, schema = unwrap(text); payload.Type != gjson.Null && !payload.IsObject() {
+		err = errors.New("the payload is JSON, but not an object")
+	}
+	return payload, schema, err
+}
+
+// read returns the record of a change without its JSON, and its rows with readable values. These are empty if it is about no row.
+func (d *debezium) read(c *change, tr *trail) (record source.Record, before, after string, err error) {
+	switch c.op {
+	case "c", "u", "r", "d":
+	case "t":
+		d.log.Warn("a table was truncated: its instances stay in Spex", c.place()...)
+		return record, "", "", nil
+	case "m":
+		return record, "", "", nil // a message in the database's log
+	default:
+		return record, "", "", errors.New("the record is no change of Debezium: it has no op of c, u, d or r; for flattened rows, set envelope: flattened")
+	}
+	t, known := tr.table(c.names())
+	defer func() { tr.keep(t) }()
+	if tr.Deleted, record.Time = 0, c.time(); c.op == "r" {
+		record.Kind = t.snapshotRow(c, known || tr.Past, tr)
+	} else {
+		t.changed()
+		record.EventID = c.id(tr)
+	}
+	types := d.columnsOf(c.schema)
+	if before, err = types.row(c.before); err != nil {
+		return record, "", "", c.within("before", err)
+	}
+	if after, err = types.row(c.after); err != nil {
+		return record, "", "", c.within("after", err)
+	}
+	switch {
+	case c.op == "d":
+		record.Kind, tr.Deleted = source.Delete, hashOf(c.Key)
+		before, err = d.deletedRow(c, before, t.Logs)
+	case after == "null" && c.ofMongoDB():
+		err = errors.New("the change has no document under after: set capture.mode to change_streams_update_full, and capture.mode.full.update.type to post_image")
+	case after == "null":
+		err = errors.New("the change has no row under after")
+	default:
+		if d.reads.compare(c, &t, tr); c.op == "u" {
+			t.Logs = loggedBy(c)
+		}
+	}
+	return record, before, after, err
+}
+
+// tombstone opens a record without a value. It follows a delete, and takes its place if compaction has removed that. Without its
+// table it could end the instance of another, so then it remains a part of the gap.
+func (d *debezium) tombstone(r *kgo.Record, tr *trail) (source.Record, error) {
+	if tr.followsDelete(r.Key) || !tr.afterGap || len(tr.Tables) != 1 {
+		return source.Record{}, nil
+	}
+	names := tr.Tables[0].Source
+	key, err := d.keyOf(&change{Record: r, origin: gjson.Parse(names)})
+	return source.Record{Kind: source.Delete, JSON: fmt.Sprintf(`{"op":"d","source":%s,"before":%s,"after":null}`, names, key.Raw)}, err
+}
+
+func (tr *trail) followsDelete(key []byte) bool { return tr.Deleted == hashOf(key) }
+
+// tableFields are the fields of source that name a table.
+var tableFields = []string{"connector", "name", "db", "schema", "table", "collection"}
+
+// names returns those of tableFields that the change has, as a JSON object.
+func (c *change) names() string {
+	var o object
+	for _, field := range tableFields {
+		if value := c.origin.Get(field); value.Type == gjson.String {
+			o.raw(field, value.Raw)
+		}
+	}
+	return o.String()
+}
+
+// tableName names the table for a message.
+func (c *change) tableName() string {
+	if name := cmp.Or(c.origin.Get("table").Str, c.origin.Get("collection").Str); name != "" {
+		return fmt.Sprintf("the table %.100s", name)
+	}
+	return "the topic " + c.Topic
+}
+
+// place returns where the change is, for the log.
+func (c *change) place() []any {
+	return []any{"topic", c.Topic, "partition", c.Partition, "offset", c.Offset}
+}
+
+// within adds to an error which row it is about, if there are two.
+func (c *change) within(row string, err error) error {
+	if c.flat {
+		return err
+	}
+	return fmt.Errorf("%s: %w", row, err)
+}
+
+func (c *change) ofMongoDB() bool { return c.origin.Get("connector").Str == "mongodb" }
+
+// time returns when the database made the change, or zero.
+func (c *change) time() time.Time {
+	if micros := c.origin.Get("ts_us").Int(); micros > 0 {
+		return time.UnixMicro(micros).UTC()
+	} else if millis := c.origin.Get("ts_ms").Int(); millis > 0 {
+		return time.UnixMilli(millis).UTC()
+	}
+	return time.Time{}
 }
 
 // unwrap takes apart what the converter writes with schemas.enable. Other JSON is its own payload.
@@ -91,58 +220,8 @@ func unwrap(text string) (payload, schema gjson.Result) {
 	return payload, schema
 }
 
-// withRows returns the change with readable values in before and after, which it always has.
-func (d *debezium) withRows(change, schema gjson.Result, op string, key []byte) (string, error) {
-	types := d.columnsOf(schema, func(s gjson.Result) gjson.Result { return s.Get(`fields.#(field=="after")`) })
-	before, err := types.row(change.Get("before"))
-	if err != nil {
-		return "", fmt.Errorf("before: %w", err)
-	}
-	after, err := types.row(change.Get("after"))
-	if err != nil {
-		return "", fmt.Errorf("after: %w", err)
-	}
-	if op == "d" {
-		before, err = d.deletedRow(before, key)
-	} else if after == "null" {
-		err = errors.New("the change has no row under after")
-	}
-	if err != nil {
-		return "", err
-	}
-	o := without(change, "before", "after")
-	o.raw("before", before)
-	o.raw("after", after)
-	return o.String(), nil
-}
-
-// deletedRow returns what is known of a deleted row. If the database logs only the key, Debezium
-// fills the other columns with null or zero, which a mapping must not take for their values.
-func (d *debezium) deletedRow(before string, key []byte) (string, error) {
-	text, err := jsonObject(key)
-	if err != nil && before == "null" {
-		return "", errors.New("the delete names no row: it has nothing under before, and its key is no JSON object")
-	} else if err != nil {
-		return before, nil
-	}
-	row, schema := unwrap(text)
-	keys := row.Map()
-	for name, value := range gjson.Parse(before).Map() {
-		if !keys[name].Exists() && !zero.MatchString(value.Raw) {
-			return before, nil
-		}
-	}
-	if text, err = d.columnsOf(schema, func(s gjson.Result) gjson.Result { return s }).row(row); err != nil {
-		return "", fmt.Errorf("the key: %w", err)
-	}
-	return text, nil
-}
-
-// zero matches the JSON of the zero of each type of column.
-var zero = regexp.MustCompile(`^(null|false|0(\.0*)?|\[\]|\{\}|"(|\{\}|AA==|0(\.0*)?|[0:-]+|1970-01-01(T00:00:00[.0]*Z)?)")$`)
-
-// columnsOf returns the types of the columns. row finds the struct that has them in the schema.
-func (d *debezium) columnsOf(schema gjson.Result, row func(gjson.Result) gjson.Result) columns {
+// columnsOf returns the types of the columns in the schema of a struct.
+func (d *debezium) columnsOf(schema gjson.Result) columns {
 	if !schema.IsObject() {
 		return d.types
 	}
@@ -153,29 +232,8 @@ func (d *debezium) columnsOf(schema gjson.Result, row func(gjson.Result) gjson.R
 			d.schemaBytes = len(schema.Raw)
 		}
 		text := strings.Clone(schema.Raw) // so that the record is not kept
-		types = schemaColumns(row(gjson.Parse(text)))
+		types = schemaColumns(gjson.Parse(text))
 		d.schemas[text] = types
 	}
 	return types
-}
-
-// logPositions has the fields of source that locate a change in the log of its database: for
-// PostgreSQL, for MySQL and MariaDB, and for SQL Server.
-var logPositions = [][]string{{"lsn"}, {"file", "pos", "row"}, {"change_lsn", "event_serial_no"}}
-
-// changeID identifies a change, which a connector writes again after a crash. A position in the log
-// alone does not: the rows of one statement may share it. It is empty for other databases.
-func changeID(change, origin gjson.Result, op string, key []byte) string {
-	for _, fields := range logPositions {
-		if origin.Get(fields[0]).Type == gjson.Null {
-			continue
-		}
-		parts := []string{origin.Get("name").Raw, origin.Get("table").Raw, op, string(key), change.Get("after").Raw}
-		for _, field := range fields {
-			parts = append(parts, origin.Get(field).Raw)
-		}
-		sum := sha256.Sum256([]byte(strings.Join(parts, "\n")))
-		return hex.EncodeToString(sum[:16])
-	}
-	return ""
 }

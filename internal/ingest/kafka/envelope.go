@@ -25,26 +25,31 @@ const maxRecordBytes = 4 << 20
 // An opener takes an event out of its envelope. It sets JSON and Kind of the record, and EventID and
 // Time if the envelope has them. It leaves JSON empty if there is no event, as in a tombstone. It is
 // for one goroutine.
-type opener func(*kgo.Record) (source.Record, error)
+type opener func(*kgo.Record, *trail) (source.Record, error)
 
-func newOpener(c Config, log *slog.Logger) (opener, error) {
-	if len(c.Types) > 0 && c.Envelope != "debezium" {
-		return nil, errors.New("types is only for envelope: debezium")
+func newOpener(c Config, o source.Options) (opener, error) {
+	if len(c.Types) > 0 && !c.OfRows() {
+		return nil, errors.New("types is only for envelope: debezium, and for envelope: flattened")
 	}
 	switch c.Envelope {
 	case "", "json":
-		return openJSON, nil
+		return plainJSON(o.Log), nil
 	case "cloudevents":
 		return openCloudEvent, nil
-	case "debezium":
+	case "debezium", "flattened":
 		types, err := parseTypes(c.Types)
-		return (&debezium{types: types, log: log, schemas: map[string]columns{}}).open, err
+		flat := c.Envelope == "flattened"
+		d := &debezium{types: types, reads: newReads(o, flat), log: o.Log, schemas: map[string]columns{}, warned: map[[2]string]bool{}}
+		if flat {
+			return d.openFlattened, err
+		}
+		return d.open, err
 	}
-	return nil, fmt.Errorf("envelope %q: give json, debezium or cloudevents", c.Envelope)
+	return nil, fmt.Errorf("envelope %q: give json, debezium, flattened or cloudevents", c.Envelope)
 }
 
 // record returns the record for the sink, without its place and position, or false if there is none.
-func (open opener) record(r *kgo.Record) (source.Record, bool) {
+func (open opener) record(r *kgo.Record, tr *trail) (source.Record, bool) {
 	size := len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		size += len(h.Key) + len(h.Value)
@@ -52,7 +57,7 @@ func (open opener) record(r *kgo.Record) (source.Record, bool) {
 	if size > maxRecordBytes {
 		return source.Record{Err: fmt.Errorf("the record has %d bytes, and the limit is %d MiB", size, maxRecordBytes>>20)}, true
 	}
-	record, err := open(r)
+	record, err := open(r, tr)
 	if err != nil {
 		return source.Record{Err: err}, true
 	}
@@ -62,16 +67,24 @@ func (open opener) record(r *kgo.Record) (source.Record, bool) {
 	if record.Time.IsZero() && r.Timestamp.UnixMilli() > 0 {
 		record.Time = r.Timestamp.UTC()
 	}
-	record.JSON = withOrigin(record.JSON, r)
+	record.JSON, record.AfterGap = withOrigin(record.JSON, r), tr.afterGap
 	return record, true
 }
 
-func openJSON(r *kgo.Record) (source.Record, error) {
-	if len(r.Value) == 0 { // some producers cannot write null
-		return source.Record{}, nil
+// plainJSON returns the opener of records that have no envelope.
+func plainJSON(log *slog.Logger) opener {
+	var warned bool
+	return func(r *kgo.Record, _ *trail) (source.Record, error) {
+		if len(r.Value) == 0 { // some producers cannot write null
+			return source.Record{}, nil
+		}
+		text, err := jsonObject(r.Value)
+		if !warned && strings.Contains(text, `"__deleted"`) {
+			warned = true
+			log.Warn("the records look like rows that Debezium has flattened, and deleted ones count as changes: set envelope: flattened", "topic", r.Topic)
+		}
+		return source.Record{JSON: text}, err
 	}
-	text, err := jsonObject(r.Value)
-	return source.Record{JSON: text}, err
 }
 
 // jsonObject returns a value as text, if it is a JSON object, with the last of equal keys. Its errors do not quote the value.

@@ -29,12 +29,12 @@ func message(key, value string, headers ...string) *kgo.Record {
 
 func opened(t testing.TB, envelope string, r *kgo.Record) (source.Record, bool) {
 	c := Config{Envelope: envelope}
-	if envelope == "debezium" {
+	if c.OfRows() {
 		c.Types = map[string]string{"price": "Decimal(2)", "paid": "MicroTimestamp"}
 	}
-	open, err := newOpener(c, slog.New(slog.DiscardHandler))
+	open, err := newOpener(c, source.Options{Log: slog.New(slog.DiscardHandler)})
 	must(t, err)
-	return open.record(r)
+	return open.record(r, &trail{})
 }
 
 // withSchema returns a change whose row has the one column v.
@@ -87,7 +87,7 @@ var envelopeCases = []struct {
 	{envelope: "debezium", in: message("", `{"op":"t"}`)},
 	{envelope: "debezium", in: message("", `{"op":"m"}`)},
 	{envelope: "debezium", in: message("1", `{"op":"d"}`), want: "error: names no row"},
-	{envelope: "debezium", in: message("", `{"id":1,"state":"done"}`), want: "error: set envelope: json"},
+	{envelope: "debezium", in: message("", `{"id":1,"state":"done"}`), want: "error: set envelope: flattened"},
 	{envelope: "debezium", in: message("", `{"op":"u"}`), want: "error: no row under after"},
 	{envelope: "debezium", in: message("", `{"op":"u","after":[]}`), want: "error: after: it is not an object"},
 	{envelope: "debezium", in: message("", `{"op":"u","after":{"price":"59.90"}}`), want: `error: after: column "price": it is not a decimal`},
@@ -212,7 +212,7 @@ func FuzzEnvelopes(f *testing.F) {
 		if binary {
 			headers = append(headers, binaryEvent...)
 		}
-		for _, envelope := range []string{"json", "debezium", "cloudevents"} {
+		for _, envelope := range []string{"json", "debezium", "flattened", "cloudevents"} {
 			if got, ok := opened(t, envelope, message(key, value, headers...)); ok && got.Err == nil && (!json.Valid([]byte(got.JSON)) || got.JSON[0] != '{') {
 				t.Errorf("%s gives %s", envelope, got.JSON)
 			}
@@ -249,11 +249,12 @@ func BenchmarkEnvelopes(b *testing.B) {
 		{"cloudevents-binary", "cloudevents", message("order-1234567", row, binaryEvent...)},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			open, err := newOpener(Config{Envelope: c.envelope}, nil)
+			open, err := newOpener(Config{Envelope: c.envelope}, source.Options{})
 			must(b, err)
 			b.ReportAllocs()
+			tr := &trail{}
 			for b.Loop() {
-				record, _ := open.record(c.in)
+				record, _ := open.record(c.in, tr)
 				must(b, record.Err)
 			}
 		})

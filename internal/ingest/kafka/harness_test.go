@@ -312,7 +312,11 @@ func (c *consumer) awaitOffsets(want ...uint64) []source.Record {
 func (c *consumer) awaitStatus(want source.Status) {
 	c.t.Helper()
 	want.LagUnit = source.Records
-	c.await(fmt.Sprintf("the status is %+v", want), func() bool { return c.status == want })
+	c.await(fmt.Sprintf("the status is %+v", want), func() bool {
+		got := c.status
+		got.GapReason = ""
+		return got == want && (c.status.GapReason != "") == (got.Gaps > 0)
+	})
 }
 
 func (c *consumer) awaitOutage(says string) {

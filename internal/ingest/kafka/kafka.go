@@ -5,6 +5,9 @@
 // Spex has stored all records before it. After a crash or a rebalance, records are read again, even
 // by two copies at once. That does no harm: each copy sends the records of a partition in their
 // order, and Spex drops those whose position an instance has passed.
+//
+// Some records mean something only after earlier ones: a row of a second snapshot, or one that lacks
+// a column. What a partition must remember for that is in the note of its commit.
 package kafka
 
 import (
@@ -56,7 +59,7 @@ func New(c Config, o source.Options) (source.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	open, err := newOpener(c, o.Log)
+	open, err := newOpener(c, o)
 	if err != nil {
 		return nil, err
 	}
@@ -114,6 +117,7 @@ func (r *reader) attempt(ctx context.Context, cluster *cluster, health *health, 
 	if len(topics) == 0 || remedy(err) != "" && !health.hasWorked() {
 		return err
 	}
+	cluster.policies.refresh(ctx, cluster.client, topics, r.log)
 	s := &session{reader: r, cluster: cluster, health: health, sink: sink, topics: topics}
 	err = s.run(ctx)
 	if r.readOnly && !errors.As(err, new(finalError)) {
@@ -139,7 +143,7 @@ type health struct {
 func (h *health) report(s source.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s.Gaps, s.Err = h.status.Gaps, withRemedy(cmp.Or(s.Err, h.failure))
+	s.Gaps, s.GapReason, s.Err = h.status.Gaps, h.status.GapReason, withRemedy(cmp.Or(s.Err, h.failure))
 	h.status = s
 	h.sink.Report(s)
 }
@@ -179,6 +183,6 @@ func (h *health) gap(cause string, attributes ...any) {
 	h.log.Error("gap: "+cause+"; an instance that missed a step may deviate at its next one", attributes...)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.status.Gaps++
+	h.status.Gaps, h.status.GapReason = h.status.Gaps+1, cause
 	h.sink.Report(h.status)
 }

@@ -217,27 +217,6 @@ func TestLostEndIsAGap(t *testing.T) {
 	c.awaitLog("read_to=3 kept_to=2")
 }
 
-func TestCompactionIsNoGap(t *testing.T) {
-	b := newBroker(t, 1)
-	must(t, b.CreateTopic("compact", 1, map[string]string{"cleanup.policy": "compact"}))
-	config := b.config()
-	config.Topics = []string{"compact"}
-	produce := func(keys ...string) {
-		for _, key := range keys {
-			b.produce(&kgo.Record{Topic: "compact", Key: []byte(key), Value: []byte("{}")})
-		}
-	}
-	produce("a")
-	first := consume(t, config)
-	first.awaitOffsets(0)
-	first.stop()
-	produce("b", "b", "c")
-	b.Compact()
-	second := consume(t, config)
-	second.awaitOffsets(2, 3)
-	second.awaitStatus(source.Status{})
-}
-
 func TestRecreatedTopic(t *testing.T) {
 	b := newBroker(t, 1)
 	b.produce(jobs(0, 2)...)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,7 +20,7 @@ import (
 // names its topic only by name, so it can land on the successor of a deleted topic.
 const commitNote = "spex topic "
 
-// destinationNote takes the place of commitNote, and has a line with the destination after the id. Earlier releases ignore it.
+// destinationNote takes the place of commitNote, and has lines with the destination and the memory after the id. Earlier releases ignore it.
 const destinationNote = "spex ingest of topic "
 
 // A partition is one for as long as this copy owns it. If it is assigned again, it is another, so
@@ -31,6 +32,11 @@ type partition struct {
 	next, stored, committed atomic.Int64
 	// behind is set until the first fetch if the partition is read again for records that Spex may have lost.
 	behind atomic.Bool
+	// trail and survivors are those at next. Once the partition is fetched, they belong to the goroutine that polls.
+	trail
+	survivors survivors
+	// kept is the memory at stored. The mutex of the ownership guards it.
+	kept memory
 }
 
 // ownership has the partitions of one session, and commits their offsets. It is safe for
@@ -78,6 +84,7 @@ func (o *ownership) partition(id partitionID) *partition {
 			place:  fmt.Sprintf("topic %s, partition %d, offset ", id.topic, id.number),
 		}
 		p.begin(-1)
+		p.gap, p.Past = o.health.gap, o.topics[id.topic].successor
 		o.partitions[id] = p
 	}
 	return p
@@ -131,22 +138,35 @@ func (o *ownership) resume(topic string, commits []kmsg.OffsetFetchResponseGroup
 			was, ours = strings.CutPrefix(was, destinationNote)
 		}
 		was, earlier, _ := strings.Cut(was, "\n")
+		earlier, remembered, _ := strings.Cut(earlier, "\n")
 		if o.destination != nil && commit.Offset >= 0 {
 			standing = o.destination.Since(earlier)
 		}
+		// What follows from the records is learned anew if they are read again.
+		m, afresh := memory{Past: commit.Offset >= 0 || o.topics[topic].successor}, memory{}
+		if ours {
+			m = recall(remembered, time.Now())
+			afresh.Upgraded = m.Upgraded
+		}
 		switch {
 		case ours && was != o.topics[topic].id:
-			o.health.gap("the committed offset is of a deleted topic, and the partition is read from its start", "topic", topic, "partition", id.number)
+			o.health.gap("the committed offset is of a deleted topic "+topic+", and the partition is read from its start", "topic", topic, "partition", id.number)
+			m, m.Past = afresh, true
 			o.goBack(id, kgo.NewOffset().AtStart())
 		case standing == source.Again:
+			m = afresh
 			o.goBack(id, o.start)
 		case standing == source.Behind && ours: // any other offset is an operator's choice
 			o.health.log.Warn("Spex was restored, recovered or replaced, and may lack steps: the partition is read again", "topic", topic, "partition", id.number)
+			m = afresh
 			o.goBack(id, o.start)
 			p.behind.Store(true)
 		default:
 			p.begin(commit.Offset)
 		}
+		o.mu.Lock()
+		p.memory, p.kept = m, m
+		o.mu.Unlock()
 	}
 }
 
@@ -226,21 +246,30 @@ func (o *ownership) membership() (joined bool, partitions int, err error) {
 	return o.joined, len(o.partitions), o.groupErr
 }
 
-// mark returns the function to call when all that is in the sink now is stored.
+// progress is an offset with the memory of the records before it.
+type progress struct {
+	offset int64
+	memory memory
+}
+
+// mark, which is for the goroutine that polls, returns the function to call when all that is in the sink now is stored.
 func (o *ownership) mark() func() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	read := map[*partition]int64{}
+	read := map[*partition]progress{}
 	for _, p := range o.partitions {
 		if next := p.next.Load(); next >= 0 {
-			read[p] = next
+			read[p] = progress{next, p.memory}
 		}
 	}
 	settled := make(chan struct{})
 	o.settled = settled
 	return func() {
-		for p, next := range read {
-			p.stored.Store(next)
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		for p, at := range read {
+			p.stored.Store(at.offset)
+			p.kept = at.memory
 		}
 		close(settled)
 	}
@@ -261,6 +290,7 @@ func (o *ownership) commit(ctx context.Context, client *kgo.Client) error {
 	o.committing.Lock()
 	defer o.committing.Unlock()
 	offsets, due := map[string]map[int32]kgo.EpochOffset{}, map[*partition]int64{}
+	memories := map[partitionID]memory{}
 	o.mu.Lock()
 	for id, p := range o.partitions {
 		if stored := p.stored.Load(); stored != p.committed.Load() {
@@ -268,13 +298,18 @@ func (o *ownership) commit(ctx context.Context, client *kgo.Client) error {
 				offsets[id.topic] = map[int32]kgo.EpochOffset{}
 			}
 			offsets[id.topic][id.number], due[p] = kgo.EpochOffset{Epoch: -1, Offset: stored}, stored
+			memories[id] = p.kept
 		}
 	}
 	o.mu.Unlock()
 	if len(due) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(kgo.PreCommitFnContext(ctx, o.annotate), requestTimeout)
+	annotate := func(req *kmsg.OffsetCommitRequest) error {
+		o.annotate(req, memories)
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(kgo.PreCommitFnContext(ctx, annotate), requestTimeout)
 	defer cancel()
 	var err error
 	client.CommitOffsetsSync(ctx, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, failure error) {
@@ -293,17 +328,16 @@ func (o *ownership) commit(ctx context.Context, client *kgo.Client) error {
 	return nil
 }
 
-func (o *ownership) annotate(req *kmsg.OffsetCommitRequest) error {
+func (o *ownership) annotate(req *kmsg.OffsetCommitRequest, memories map[partitionID]memory) {
 	for _, t := range req.Topics {
-		note := commitNote + o.topics[t.Topic].id
-		if o.destination != nil {
-			note = destinationNote + o.topics[t.Topic].id + "\n" + o.destination.String()
-		}
-		for i := range t.Partitions {
+		for i, p := range t.Partitions {
+			note := commitNote + o.topics[t.Topic].id
+			if o.destination != nil {
+				note = destinationNote + o.topics[t.Topic].id + "\n" + o.destination.String() + "\n" + memories[partitionID{t.Topic, p.Partition}].String()
+			}
 			t.Partitions[i].Metadata = &note
 		}
 	}
-	return nil
 }
 
 func firstRefusal(resp *kmsg.OffsetCommitResponse) error {

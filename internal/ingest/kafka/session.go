@@ -154,24 +154,41 @@ func (s *session) take(ctx context.Context, topic string, fetched kgo.FetchParti
 	// Compaction and aborted transactions leave holes too, but they do not move the start of the log.
 	switch next, first := p.next.Load(), fetched.Records[0].Offset; {
 	case p.behind.Swap(false) && fetched.LogStartOffset > 0 && (s.since.IsZero() || first <= fetched.LogStartOffset):
-		s.health.gap("Kafka has removed the oldest records, and Spex may have lost some of them", "topic", topic, "partition", fetched.Partition, "first_offset", first)
+		s.health.gap("Kafka has removed the oldest records of the topic "+topic+", and Spex may have lost some of them", "topic", topic, "partition", fetched.Partition, "first_offset", first)
 	case next >= 0 && first > next && fetched.LogStartOffset > next:
-		s.health.gap("Kafka removed records before they were read: lengthen the retention of the topic",
+		s.health.gap("Kafka removed records before they were read: lengthen the retention of the topic "+topic,
 			"topic", topic, "partition", fetched.Partition, "from_offset", next, "records", fetched.LogStartOffset-next)
 	case first < next:
-		s.health.gap("the partition has lost its end, and is read again from its start",
+		s.health.gap("a partition of the topic "+topic+" has lost its end, and is read again from its start",
 			"topic", topic, "partition", fetched.Partition, "expected_offset", next)
 	}
 	for _, r := range fetched.Records {
-		if !r.Attrs.IsControl() {
-			s.checkKey(r)
-			if record, ok := s.open.record(r); ok {
-				if err := s.put(ctx, p, r.Offset, record); err != nil {
-					return err
-				}
-			}
+		before := p.memory
+		if err := s.takeRecord(ctx, p, r, &fetched); err != nil {
+			p.memory = before // the record will be read again
+			return err
 		}
 		p.next.Store(r.Offset + 1)
+	}
+	return nil
+}
+
+func (s *session) takeRecord(ctx context.Context, p *partition, r *kgo.Record, fetched *kgo.FetchPartition) error {
+	if next := p.next.Load(); next >= 0 && r.Offset > next {
+		if err := s.crossHole(ctx, p, next, r, fetched); err != nil {
+			return err
+		}
+	}
+	if r.Attrs.IsControl() {
+		return nil
+	}
+	s.checkKey(r)
+	if r.Offset >= p.Compacted {
+		p.survivors = nil
+	}
+	p.afterGap = r.Offset < p.Compacted && r.Key != nil && p.survivors.first(r.Key)
+	if record, ok := s.open.record(r, &p.trail); ok {
+		return s.put(ctx, p, r.Offset, record)
 	}
 	return nil
 }
@@ -211,7 +228,7 @@ func (s *session) overcome(ctx context.Context, topic string, fetched kgo.FetchP
 		}
 		s.owned.setMembership(false, err) // the client joins again
 	case errors.As(err, &loss):
-		s.health.gap("the partition has lost its end", "topic", topic, "partition", id.number, "read_to", loss.ConsumedTo, "kept_to", loss.ResetTo)
+		s.health.gap("a partition of the topic "+topic+" has lost its end", "topic", topic, "partition", id.number, "read_to", loss.ConsumedTo, "kept_to", loss.ResetTo)
 		s.owned.partition(id).next.Store(loss.ResetTo)
 	case errors.As(err, &tooLarge):
 		p := s.owned.partition(id)

@@ -20,6 +20,8 @@ func (s *session) watch(ctx context.Context) error {
 		next goal
 		// good is since when every check has succeeded.
 		good time.Time
+		// asked is when the settings of the topics were read.
+		asked = time.Now()
 	)
 	for {
 		select {
@@ -27,6 +29,10 @@ func (s *session) watch(ctx context.Context) error {
 		case <-s.owned.changed:
 		case <-ctx.Done():
 			return nil
+		}
+		if time.Since(asked) >= 30*s.pace {
+			s.cluster.policies.refresh(ctx, s.cluster.client, s.topics, s.log)
+			asked = time.Now()
 		}
 		err := s.check(ctx, &lag, &next)
 		if ctx.Err() != nil || errors.Is(err, errTopicsChanged) {

@@ -67,6 +67,7 @@ func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
 		}
 		if step := p.step(i, s, r); step != nil && p.err == nil {
 			p.identify(step, i, s, r)
+			afterGap(step, r)
 			p.steps = append(p.steps, step)
 		}
 		if p.err != nil {

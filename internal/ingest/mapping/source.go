@@ -31,12 +31,15 @@ func (s Source) Ends() bool { return s.JSONL != nil && !s.JSONL.Follow }
 
 // OfRows reports whether the records are changes of rows in the order of their commits, which counts whatever their times.
 func (s Source) OfRows() bool {
-	return s.Postgres != nil || s.Kafka != nil && s.Kafka.Envelope == "debezium"
+	return s.Postgres != nil || s.Kafka != nil && s.Kafka.OfRows()
 }
 
 // Open returns the source of the mapping, which has not read anything yet. It sets the name, the fields and the needs in o.
 func (m *Mapping) Open(o source.Options) (source.Source, error) {
 	o.Name, o.Fields, o.Needs = m.Name, m.paths(), m.needs()
+	for _, s := range m.Steps {
+		o.IDFields = append(o.IDFields, s.id.Paths()...)
+	}
 	s, err := m.Source.open(o)
 	if err != nil {
 		return nil, m.sourceAt.wrap(err)

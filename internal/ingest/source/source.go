@@ -38,6 +38,8 @@ type Options struct {
 	ReadOnly bool
 	// Fields has the keys of each field of a record that the mapping names.
 	Fields [][]string
+	// IDFields has those of them that name instances.
+	IDFields [][]string
 	// Needs has the columns that the mapping reads, if the records are changes of rows.
 	Needs []Need
 	// Seeds has a hash for each entry of the mapping that seeds totals from existing rows. A source
@@ -84,6 +86,8 @@ type Record struct {
 	// whether it is skipped or stops the run.
 	Err  error
 	Kind Kind
+	// AfterGap is set if earlier records of the entity may be lost. Steps that have a state are then sent as for Resync.
+	AfterGap bool
 	// Place tells a person where the record is.
 	Place Place
 	// Key names the columns that tell a person which row it is. Only changes of rows have it.
