@@ -31,7 +31,8 @@ func checkKnown(what string, m proto.Message) error {
 // directly. TestUnknownFieldsAtAnyDepth fails if the schema has one more.
 func checkKnownStep(r *spexv1.TransitionRequest) error {
 	if len(r.ProtoReflect().GetUnknown()) == 0 && r.QuietUntil == nil && (r.Position == nil || len(r.Position.ProtoReflect().GetUnknown()) == 0) &&
-		(r.Reading == nil || len(r.Reading.ProtoReflect().GetUnknown()) == 0) && (r.EventTime == nil || len(r.EventTime.ProtoReflect().GetUnknown()) == 0) {
+		(r.Reading == nil || len(r.Reading.ProtoReflect().GetUnknown()) == 0) && (r.EventTime == nil || len(r.EventTime.ProtoReflect().GetUnknown()) == 0) &&
+		(r.Once == nil || len(r.Once.ProtoReflect().GetUnknown()) == 0) && (r.Past == nil || pastIsKnown(r.Past)) {
 		return nil
 	}
 	return checkKnown("the step", r)

@@ -26,6 +26,7 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 	}
 	m.Deadline, m.PruneAt = timeOf(v.Deadline), timeOf(v.PruneAt)
 	m.BrokenRules, m.OverdueRules, m.UncheckedRules = v.Rules()
+	m.Links, m.MoreLinks = v.Links()
 	expected := v.Expected()
 	for _, e := range expected[:min(len(expected), maxExpected)] {
 		m.Expected = append(m.Expected, &spexv1.Expectation{Rule: e.Rule, Key: e.Key, Seq: e.Seq, Deadline: timestamppb.New(e.Deadline), Overdue: e.Overdue})

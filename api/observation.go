@@ -18,7 +18,7 @@ func (c *checks) observation(r *spexv1.TransitionRequest) {
 	switch {
 	case r.Action != "":
 		c.add(spec.CheckAction("action", r.Action))
-	case r.ToState == "" && !protocol.Standalone(r):
+	case r.ToState == "" && !protocol.Standalone(r) && !protocol.Alone(r):
 		c.add(Malformed("action", "is empty, and so is to_state", "name what happened, the state that the instance is in now, or both"))
 	}
 	if r.FromState != "" {
@@ -30,6 +30,9 @@ func (c *checks) observation(r *spexv1.TransitionRequest) {
 	c.add(spec.CheckMeta(r.Meta))
 	if r.Position != nil {
 		c.add(spec.CheckSource("position.source", r.Position.Source))
+	}
+	if protocol.AboutRows(r) {
+		c.rows(r)
 	}
 }
 
@@ -61,6 +64,12 @@ func (c *checks) observationMode(r *spexv1.TransitionRequest) {
 // observe adds to the command of a step what an observation says, and removes what it ignores.
 func observe(step *statev1.Step, r *spexv1.TransitionRequest) {
 	o := &statev1.Observation{FromState: r.FromState, Position: r.Position, Spec: r.Spec, SpecVersion: r.SpecVersion, Meta: string(rules.DataOf(r.Meta)), EventClock: r.EventClock, Reading: r.Reading}
+	if !r.Forget {
+		o.Past, o.Links = pastPart(r.Past), r.Links
+	}
+	if !r.Forget && !r.Snapshot && !r.Resync {
+		o.Once = r.Once
+	}
 	switch {
 	case r.Begins:
 		o.Mode = statev1.Observation_MODE_BEGINS

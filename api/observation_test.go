@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/filled"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -36,6 +37,8 @@ func TestEveryFieldOfAnObservationNeedsItsLevel(t *testing.T) {
 		level := uint32(fsm.LevelRules)
 		if r.Reading != nil {
 			level = feature.Readings
+		} else if protocol.AboutRows(r) {
+			level = feature.Past
 		}
 		below, from := CheckStep(fsm.Cluster{FeatureLevel: level - 1}, r), CheckStep(fsm.Cluster{FeatureLevel: level}, r)
 		if fsm.ReasonOf(below) != typesv1.Reason_REASON_FEATURE_LEVEL || from != nil || StepCommand(r, nil).GetStep().GetObservation() == nil {

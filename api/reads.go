@@ -81,6 +81,7 @@ func (r *Reader) listed(v *fsm.InstanceView) *spexv1.Instance {
 	m := Instance(r.ID, v)
 	first := max(0, len(m.Positions)-maxListedPositions)
 	m.Positions, m.PositionTimes = m.Positions[first:], m.PositionTimes[first:]
+	m.Links, m.MoreLinks = nil, false
 	return m
 }
 

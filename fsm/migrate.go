@@ -194,9 +194,13 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 		in.trail = s.followHistory(to, in, false)
 		s.migrationWork += in.history.len()
 	}
+	var unrecorded func(action string) bool
+	if s.level >= feature.Past {
+		unrecorded = to.unrecorded(in)
+	}
 	m := change.Migrate(rules.Past{
 		State: old.rules, Version: from.key.Version, First: in.history.first, Last: in.seq, Now: old.clock(now),
-		Unseen: s.unseenBy(rec, to), KeepsFindings: s.level >= feature.EventTime,
+		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.level >= feature.EventTime,
 		SameTimeout: change.SameTimeout(in.state, s.idleLimit(from, in.state) == s.idleLimit(to, in.state)),
 		Step: func(seq uint64) *rules.Step {
 			st := in.history.at(seq)

@@ -7,6 +7,7 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -31,6 +32,8 @@ const (
 	effectForgotten   = effect(typesv1.Effect_EFFECT_FORGOTTEN)
 	effectOutOfOrder  = effect(typesv1.Effect_EFFECT_OUT_OF_ORDER)
 	effectMaybeErased = effect(typesv1.Effect_EFFECT_MAYBE_ERASED)
+
+	effectMaybeRepeated = effect(typesv1.Effect_EFFECT_MAYBE_REPEATED)
 )
 
 // mayBegin reports whether an observation begins its instance if that is unknown.
@@ -62,6 +65,9 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 	}
 	if o.GetReading() != nil && s.level < feature.Readings {
 		return Result{Err: feature.Refusal("the field reading needs", feature.Readings, s.level, feature.UpgradeAll)}
+	}
+	if aboutRows(o) && s.level < feature.Past {
+		return Result{Err: feature.Refusal("the fields past, once and links need", feature.Past, s.level, feature.UpgradeAll)}
 	}
 	if _, read := s.hasRead(key, rec, o, o.GetBehind()); o.GetBehind() != nil && read == unread {
 		return refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the step of %q that was sent before this one has failed", key.ID)
@@ -106,6 +112,9 @@ func (s *Shard) readObservation(key Key, rec *record, c *statev1.Step, read read
 
 // unreadObservation applies an observation with a new position, or with none.
 func (s *Shard) unreadObservation(key Key, rec *record, c *statev1.Step) Result {
+	if rec.instance() == nil && alone(c) { // its position would keep the instance from being adopted at the same place
+		return Result{Value: s.noStepAnswer(key, rec, effectSkipped)}
+	}
 	o, body := c.GetObservation(), s.stepBody(c)
 	res, repeated := s.repeatedObservation(key, rec, c, body)
 	if err := s.roomForSource(rec, o.GetPosition()); err != nil {
@@ -237,7 +246,10 @@ func (s *Shard) observe(key Key, rec *record, c *statev1.Step, req request) Resu
 		}
 		return s.storeNoStep(key, rec, c, req, effectForgotten)
 	}
-	p := s.spec(in.spec)
+	p, novelty := s.spec(in.spec), in.novelty(c)
+	if novelty != rows.New {
+		return s.observeRows(rec, p, c, nil, novelty, req)
+	}
 	steps, err := s.planSteps(key, p, in.state, c)
 	if err != nil {
 		return Result{Err: err}
@@ -246,6 +258,13 @@ func (s *Shard) observe(key Key, rec *record, c *statev1.Step, req request) Resu
 		if req.effect = effectResynced; in.state == c.GetToState() && !p.gapMatters(in.state) {
 			steps = nil
 		}
+		if s.level >= feature.Past && !p.gapBetween(in.state, c.GetToState()).empty() {
+			in.rows.Gap()
+			s.put(rec)
+		}
+	}
+	if aboutRows(o) {
+		return s.observeRows(rec, p, c, steps, novelty, req)
 	}
 	if len(steps) == 0 {
 		return s.storeNoStep(key, rec, c, req, effectUnchanged)
@@ -266,6 +285,10 @@ func (s *Shard) planSteps(key Key, p *specState, state string, c *statev1.Step) 
 	o := c.GetObservation()
 	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
 	switch o.GetMode() {
+	case statev1.Observation_MODE_SKIP_UNKNOWN:
+		if alone(c) {
+			return nil, nil
+		}
 	case statev1.Observation_MODE_SNAPSHOT:
 		return nil, nil
 	case statev1.Observation_MODE_RESYNC:
@@ -315,6 +338,9 @@ func (s *Shard) beginObserved(key Key, rec *record, c *statev1.Step, req request
 		return s.storeNoStep(key, rec, c, req, effectSkipped)
 	case first.t.To == "":
 		return noInitialState(p)
+	case o.GetMode() == statev1.Observation_MODE_ADOPT && (rows.Memory{}).Judge(c.GetAction(), o.GetOnce(), nil, true) == rows.MaybeRepeated:
+		s.countDropped(key, rec, c, effectMaybeRepeated)
+		return s.storeNoStep(key, rec, c, req, effectMaybeRepeated)
 	case o.GetNoMemory() != "":
 		return refuse(typesv1.Reason_REASON_MEMORY, "%s", o.GetNoMemory())
 	}
@@ -333,18 +359,23 @@ func (s *Shard) beginObserved(key Key, rec *record, c *statev1.Step, req request
 	if req.effect, req.cause = effectBegan, 0; first.kind == stepAdopted {
 		req.effect, next.live.adopted = effectAdopted, true
 	}
+	next.live.rows.Note(o.GetOnce())
+	next.live.rows.Link(o.GetLinks())
+	req.past = o.GetPast()
 	res := s.storeSteps(next, p, append([]planned{first}, rest...), req)
 	s.began(next, first.t.To)
 	return res
 }
 
 // storeSteps stores the steps of an observation in a record that the caller owns. The last step has the data and
-// the request id, and the response is about it.
+// the request id, and the response is about it. The past holds after the first.
 func (s *Shard) storeSteps(rec *record, p *specState, steps []planned, req request) Result {
 	for _, st := range steps[:len(steps)-1] {
 		s.storeStep(rec, p, st.t, request{
 			kind: req.kind, step: st.kind, admitted: true, given: given{eventTime: req.eventTime}, arrived: req.arrived, adoption: st.adoption, sourced: req.sourced, fromLog: req.fromLog,
+			past: req.past,
 		})
+		req.past = nil
 		req.afterForbidden = p.conformanceAlone(rec.live.history.at(rec.live.seq)) == conformance.Forbidden
 	}
 	last := steps[len(steps)-1]

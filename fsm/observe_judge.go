@@ -105,6 +105,9 @@ func (g gap) mayHave(action string) bool {
 	return found || !g.known
 }
 
+// empty reports whether the instance cannot have taken any step in the gap.
+func (g gap) empty() bool { return g.known && len(g.actions) == 0 }
+
 // gapMatters reports whether an instance that is in the same state after a gap may have taken steps that its rules or
 // timeouts should have seen.
 func (p *specState) gapMatters(state string) bool {
@@ -115,7 +118,7 @@ func (p *specState) gapMatters(state string) bool {
 	if p.onlyStaysIn(state) {
 		return p.ruleSet.Remembers(g.actions)
 	}
-	return !g.known || len(g.actions) > 0
+	return !g.empty()
 }
 
 // onlyStaysIn reports whether an instance that is in the same state after a gap may have taken the steps of stays, and no others.

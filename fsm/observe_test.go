@@ -27,6 +27,10 @@ func TestObservationScenarios(t *testing.T) {
 
 // installFile returns the command that installs a specification of testdata/observe.
 func installFile(t testing.TB, name string) *statev1.Command {
+	return installFileAs(t, name, SpecKey{"default", name, 1})
+}
+
+func installFileAs(t testing.TB, name string, key SpecKey) *statev1.Command {
 	text, err := os.ReadFile("testdata/observe/" + name + ".yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +40,6 @@ func installFile(t testing.TB, name string) *statev1.Command {
 		t.Fatal(err)
 	}
 	def, _ := compile.Specification(parsed.Proto())
-	key := SpecKey{"default", name, 1}
 	m, mode := NewCatalog().newModel(key, &statev1.Introduction{Specification: def})
 	table, _ := FrontierTableOf(def)
 	return installCommand(key, inline(t, &statev1.SpecificationContent{Specification: def, Model: m, FrontierTable: table}), mode, 1)
@@ -59,6 +62,11 @@ func observerLine(a args, m *Shard) *statev1.Command {
 		}
 		a.s.entry([]*statev1.Command{extendCommand(p.key, inline(a.s, c))})
 		return modeCommand(p.key, sealed, p.modeRevision+1, c.Version)
+	case "version": // version SPEC:N FILE
+		return installFileAs(a.s, a.word(2), a.spec(1))
+	case "migrate": // migrate ID SPEC:N
+		in := &statev1.MigratedInstance{Id: a.word(1), Version: m.record(a.key(1)).spec.Version}
+		return &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: &statev1.MigrateInstances{Spec: a.spec(2).Proto(), Instances: []*statev1.MigratedInstance{in}}}}
 	case "erase":
 		return eraseCommand(a.s.index, a.word(1))
 	case "see":
@@ -70,6 +78,7 @@ func observerLine(a args, m *Shard) *statev1.Command {
 			o.Position, version.Global = version, false
 		}
 		c := &statev1.Step{RequestId: a.id(), After: a.after(), Specs: strings.Fields(a.value("only")), Observation: o}
+		a.addRows(o)
 		if n := a.value("n"); n != "" {
 			c.Data = string(rules.DataOf(map[string]string{"n": n}))
 		}
@@ -114,6 +123,8 @@ func askObserver(a args, m *Shard) {
 		for _, p := range v.Positions() {
 			s.printf("  read %s/%d.%d", p.Source, p.Major, p.Minor)
 		}
+	case "rows", "ledger":
+		askRows(a, m)
 	default:
 		askShard(a, m)
 	}

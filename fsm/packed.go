@@ -29,7 +29,7 @@ const (
 	// packedInit is set when the first request of the window began the live incarnation.
 	packedInit
 	packedTrail
-	// packedRare is set for a record with lost steps, earlier versions, or the state in which it ended.
+	// packedRare is set for a record with lost steps, earlier versions, the state in which it ended, or a memory of rows.
 	packedRare
 	packedRules
 	// packedAhead is set if the window has forgotten requests of fast clocks.
@@ -60,7 +60,7 @@ func (p *packer) pack(r *record) string {
 		first = r.window.At(0)
 	}
 	if in != nil {
-		flags |= packedLive | byte(flagIf(in.trail != nil, packedTrail)|flagIf(in.rules != nil, packedRules))
+		flags |= packedLive | byte(flagIf(in.trail != nil, packedTrail)|flagIf(in.rules != nil, packedRules)|flagIf(in.rows.Record != nil, packedRare))
 		if in.offModel {
 			flags |= packedOffModel
 		}
@@ -81,7 +81,11 @@ func (p *packer) pack(r *record) string {
 		b = packObserved(b, r, r.lastChange())
 	}
 	if flags&packedRare != 0 {
-		b, _ = proto.MarshalOptions{}.MarshalAppend(b, &statev1.InstanceRecord{Lost: r.lost, Earlier: r.earlier, State: r.ended}) // never fails
+		rest := &statev1.InstanceRecord{Lost: r.lost, Earlier: r.earlier, State: r.ended}
+		if in != nil {
+			rest.Rows = in.rows.Record
+		}
+		b, _ = proto.MarshalOptions{}.MarshalAppend(b, rest) // never fails
 	}
 	p.buf = b
 	return string(b)
@@ -356,7 +360,7 @@ func (u *unpacker) window(r *record, flags byte) {
 	}
 }
 
-// unpackRest reads the positions, the lost steps and the earlier versions, which end a record.
+// unpackRest reads the positions, the lost steps, the earlier versions and the memory of rows, which end a record.
 func unpackRest(u *unpacker, r *record, flags byte) {
 	if flags&packedObserved != 0 {
 		unpackObserved(u, r, r.lastChange())
@@ -365,6 +369,8 @@ func unpackRest(u *unpacker, r *record, flags byte) {
 		rest := &statev1.InstanceRecord{}
 		_ = proto.Unmarshal([]byte(u.data), rest) // never fails: pack has encoded it
 		r.lost, r.ended = rest.GetLost(), rest.GetState()
-		r.setEarlier(rest.GetEarlier())
+		if r.setEarlier(rest.GetEarlier()); r.live != nil {
+			r.live.rows.Record = rest.GetRows()
+		}
 	}
 }

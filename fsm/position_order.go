@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rows"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -48,7 +49,8 @@ func (s *Shard) tooOldFor(rec *record, c *statev1.Step) bool {
 		return false
 	case rec.live == nil:
 		return true
-	case o.GetSpec() != "" && o.GetSpec() != rec.spec.Name: // it is refused
+	case o.GetSpec() != "" && o.GetSpec() != rec.spec.Name, // it is refused
+		rec.live.novelty(c) != rows.New:
 		return false
 	}
 	p := s.spec(rec.live.spec)
@@ -84,14 +86,23 @@ func (s *Shard) overtaken(rec *record, o *statev1.Observation) bool {
 
 // drop counts a step that is not judged, and returns the response to it.
 func (s *Shard) drop(key Key, rec *record, c *statev1.Step, why effect) Result {
+	s.countDropped(key, rec, c, why)
+	return Result{Value: s.noStepAnswer(key, rec, why)}
+}
+
+// countDropped counts a step that is not judged. rec may be nil.
+func (s *Shard) countDropped(key Key, rec *record, c *statev1.Step, why effect) {
 	var example *statev1.ReportRecord
-	if why == effectOutOfOrder { // the identifier of an erased instance must be nowhere
-		example = &statev1.ReportRecord{Time: s.now, Step: StepRef{Key: key, Incarnation: rec.incarnation}.Proto(), EventTime: c.GetEventTime()}
+	if why != effectMaybeErased { // the identifier of an erased instance must be nowhere
+		ref := StepRef{Key: key}
+		if rec != nil {
+			ref.Incarnation = rec.incarnation
+		}
+		example = &statev1.ReportRecord{Time: s.now, Step: ref.Proto(), EventTime: c.GetEventTime()}
 	}
 	name := c.GetObservation().GetSpec()
 	if name == "" && rec != nil {
 		name = rec.spec.Name
 	}
 	s.ledger.Drop(ledger.DroppedKey(key.Namespace, name, typesv1.Effect(why)), s.now, example)
-	return Result{Value: s.noStepAnswer(key, rec, why)}
 }

@@ -34,6 +34,7 @@ func (rs *records) weigh(c *cached) {
 func (r *record) sizes() (packed, open int) {
 	packed, open = 64+30*r.window.Len(), 400+160*r.window.Len()
 	if in := r.live; in != nil {
+		packed, open = packed+in.rows.Size(), open+2*in.rows.Size()
 		for _, m := range in.meta {
 			text := len(m.GetKey()) + len(m.GetValue()) // after a checkpoint, both forms have it
 			packed, open = packed+text, open+96+text

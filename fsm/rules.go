@@ -46,7 +46,7 @@ func (s *Shard) ruleStep(p *specState, in *instance, seq uint64, req *request) r
 		Seq: seq, From: kept.t.From, Action: kept.t.Action, To: kept.t.To, Now: kept.time, Arrived: req.arrived, EventTime: req.eventTime,
 		Data: req.data, Meta: in.meta, MissingCauses: req.missing, Maybe: s.inDoubt(p, kept), ByEvents: s.level >= feature.EventTime, WentLive: req.wentLive,
 	}
-	st.Sourced = st.ByEvents && req.sourced
+	st.Sourced, st.PastFollows = st.ByEvents && req.sourced, req.past != nil
 	if kept.kind.afterGap() {
 		from, to := st.From, st.To
 		if s.level >= feature.Adoption {
@@ -138,7 +138,7 @@ func (in *instance) keep(f *typesv1.Finding) {
 
 func (s *Shard) reportFinding(p *specState, key Key, in *instance, f *typesv1.Finding) {
 	r := &statev1.ReportRecord{Kind: f.Kind, Spec: p.key.Proto(), Step: StepRef{Key: key, Incarnation: in.incarnation, Seq: f.Seq}.Proto(), State: in.state, Finding: f}
-	if in.history.has(f.Seq) {
+	if in.history.has(f.Seq) && !f.ExistingRows {
 		st := in.history.at(f.Seq)
 		r.Transition, r.EventTime, r.Data = transitionProto(*st.t), st.eventTime, string(st.data)
 	}

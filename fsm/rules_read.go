@@ -40,7 +40,12 @@ func (f *Findings) Rules(kind typesv1.ReportKind) (names []string) {
 	return names
 }
 
-func (f *Findings) broken() bool { return f != nil && len(f.Rules(rules.Broken)) > 0 }
+// broken reports whether a step has broken a rule. What existing rows break counts only against a step that stands for unseen ones.
+func (st *step) broken() bool {
+	return st.findings != nil && slices.ContainsFunc(st.findings.list, func(f *typesv1.Finding) bool {
+		return f.GetKind() == rules.Broken && (!f.GetExistingRows() || st.kind.afterGap())
+	})
+}
 
 // addFindings adds the findings about a step to its outcome.
 func (p *specState) addFindings(o *Outcome, st *step, id string, all eras) {
@@ -48,7 +53,7 @@ func (p *specState) addFindings(o *Outcome, st *step, id string, all eras) {
 	for _, f := range st.findings.List() {
 		list = append(list, all.version(f.SpecVersion, p).ruleSet.Explain(f, id))
 	}
-	if o.Findings = findingsOf(list); o.Findings.broken() {
+	if o.Findings = findingsOf(list); st.broken() {
 		o.Conformance = conformance.Of(conformance.Facts{Proven: true})
 	}
 }

@@ -206,6 +206,8 @@ func describe(r Result) string {
 		return fmt.Sprintf("prune of %s: pruned=%t", refText(v.Ref), v.Pruned)
 	case *CatalogResult:
 		return fmt.Sprintf("version %d, changed=%t, added %d, index %d", v.Version, v.Changed, v.Added, v.Index)
+	case []Move:
+		return fmt.Sprintf("moved from version %d, stays=%q, unchecked=%t", v[0].From, v[0].Stays, v[0].Unchecked)
 	case nil:
 		return "done"
 	default:

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -151,6 +152,7 @@ type instance struct {
 	trail *trail
 	// rules changes in place. It is nil until a rule or the timeout of a state has to remember something.
 	rules *statev1.RuleState
+	rows  rows.Memory
 	// awaiting counts the steps of this incarnation that have no verdict.
 	awaiting uint32
 	// The request that began the incarnation is remembered as long as the incarnation lives.

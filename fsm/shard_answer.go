@@ -157,9 +157,11 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 	}
 	res.Rejected = sp.rejects(res)
 	if live && inst.history.has(e.Seq) {
-		sp.addFindings(&res.Outcome, inst.history.at(e.Seq), rec.key.ID, all)
+		st := inst.history.at(e.Seq)
+		sp.addFindings(&res.Outcome, st, rec.key.ID, all)
+		e.Broken = e.Broken || st.broken()
 	}
-	if e.Broken || res.Findings.broken() {
+	if e.Broken {
 		res.Conformance, res.Rejected = conformance.Forbidden, res.Rejected || rejectsRule(definition.GetErrorPolicy())
 	}
 	res.Allowed = res.Conformance == conformance.New

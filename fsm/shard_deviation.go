@@ -77,7 +77,7 @@ func (r *deviationReport) Record() *statev1.ReportRecord {
 
 // noteConformance records the final conformance of a step: for the metrics, and at its instance if there is one.
 func (s *Shard) noteConformance(p *specState, in *instance, seq uint64, c string) {
-	if in != nil && in.rules.GetBroken() != 0 && in.history.has(seq) && in.history.at(seq).findings.broken() {
+	if in != nil && in.rules.GetBroken() != 0 && in.history.has(seq) && in.history.at(seq).broken() {
 		c = conformance.Forbidden
 	}
 	s.activityOf(p.key).step(c)

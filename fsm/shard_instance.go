@@ -164,6 +164,8 @@ type request struct {
 	// wentLive is set if the step has taken its instance off the event clock.
 	wentLive bool
 	adoption *adoption
+	// past holds after the step.
+	past *statev1.PastPart
 }
 
 // storeStep stores a step in the record next. If storeStep refuses the step, it has not
@@ -193,6 +195,11 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 	if sp.ruleSet.Concerns(inst.rules, t.Action, t.To) || sp.ruleSet.Len() > 0 && (req.step.afterGap() || len(s.inDoubt(sp, &r.step)) > 0) {
 		impossible = s.checkRules(sp, next.key, inst, &req) || impossible
 	}
+	if req.past != nil && req.adoption != nil {
+		s.takePast(sp, next.key, inst, req.past, req.adoption.past)
+	} else if req.past != nil {
+		s.takePast(sp, next.key, inst, req.past, inst.state)
+	}
 	if byEvents && (inst.rules != nil || req.eventTime != 0) {
 		s.beginIdle(sp, inst)
 		s.backlogs.note(inst, s.now)
@@ -216,7 +223,7 @@ func (s *Shard) storeStep(next *record, sp *specState, t model.Transition, req r
 		o.t = *r.judged
 		s.deviate(sp, inst, o)
 	}
-	done := requests.Request{ID: req.id, Hash: req.hash, At: s.now, Kind: req.kind, Incarnation: inst.incarnation, Seq: inst.seq, From: st.t.From, Verdict: st.verdict, Index: s.applied, Broken: st.findings.broken()}
+	done := requests.Request{ID: req.id, Hash: req.hash, At: s.now, Kind: req.kind, Incarnation: inst.incarnation, Seq: inst.seq, From: st.t.From, Verdict: st.verdict, Index: s.applied, Broken: st.broken()}
 	done.Effect, done.AfterForbidden = req.effect, req.afterForbidden
 	if req.kind == requests.Init {
 		done.From = st.t.To

@@ -6,6 +6,7 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -51,12 +52,13 @@ type InstanceView struct {
 	spec      *specState
 	eras      eras
 	positions *positions
+	rows      rows.Memory
 }
 
 func (s *Shard) viewOf(r *record) *InstanceView {
 	in := r.live
 	v := &InstanceView{
-		spec: s.spec(in.spec), eras: s.erasOf(r), Adopted: in.adopted, positions: r.positions,
+		spec: s.spec(in.spec), eras: s.erasOf(r), Adopted: in.adopted, positions: r.positions, rows: in.rows,
 		Key: r.key, Incarnation: in.incarnation, Spec: in.spec, CreatedAt: time.Unix(0, in.createdAt),
 		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, trail: in.trail, rules: rules.Clone(in.rules),
 	}

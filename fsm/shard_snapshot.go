@@ -183,6 +183,7 @@ func (r *record) records(emit func(*statev1.Record) error) error {
 		rec.CreatedAt, rec.OffModel, rec.Awaiting = in.createdAt, in.offModel, in.awaiting
 		rec.InitRequestId, rec.InitHash, rec.FirstKept = in.initRequest, in.initHash, in.history.first
 		rec.TimedOutSeq, rec.Conformance, rec.Rules, rec.Adopted = in.timedOut, in.worst, in.rules, in.adopted
+		rec.Rows = in.rows.Record
 		in.trail.write(rec)
 	}
 	if err := emit(&statev1.Record{Kind: &statev1.Record_Instance{Instance: rec}}); err != nil {

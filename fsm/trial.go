@@ -176,6 +176,7 @@ func (t *Trial) begin(old stored) *record {
 	if h.first > 1 {
 		in.rules.Incomplete = t.spec.ruleSet.Unknown().GetIncomplete()
 	}
+	t.spec.ruleSet.LackSome(in.rules, t.spec.unrecorded(old.live))
 	rec := &record{key: old.key, spec: in.spec, live: in}
 	t.shard.put(rec)
 	return rec

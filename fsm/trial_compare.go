@@ -70,7 +70,7 @@ func (j *judged) has(kind typesv1.ReportKind, rule string) bool {
 // findings returns the findings of a kind as differences, except for the rules that skip accepts.
 func (j *judged) findings(kind typesv1.ReportKind, as string, skip func(rule string) bool) (list []Difference) {
 	for _, f := range j.Findings.List() {
-		if f.Kind == kind && !f.Withdrawn && !skip(f.Rule) {
+		if f.Kind == kind && !f.Withdrawn && !f.ExistingRows && !skip(f.Rule) {
 			list = append(list, Difference{Kind: as, Seq: j.Seq, Rule: f.Rule, Why: f.Explanation})
 		}
 	}
@@ -154,6 +154,8 @@ func (c *comparison) conformance(lenient bool) {
 	was, now := &c.was, &c.now
 	c.found = now.findings(rules.Unchecked, wouldNotCheck, func(rule string) bool { return c.SameRule(rule) || was.has(rules.Unchecked, rule) })
 	forbidden, broken := now.forbidden(wouldForbid, c.SameRule), was.Findings.Rules(rules.Broken)
+	// The rows of a past are not stored, so a changed rule cannot be tried on them.
+	c.undecided = slices.ContainsFunc(was.Findings.List(), func(f *typesv1.Finding) bool { return f.ExistingRows && !c.SameRule(f.Rule) })
 	switch {
 	case was.transition == conformance.Pending:
 		c.undecided = true

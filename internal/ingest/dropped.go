@@ -13,8 +13,10 @@ const (
 	noteOutOfOrder = "records are out of order, as in an export with the newest first, or an older file after a newer one: their steps are dropped. " +
 		"Put them in order, oldest first, and use --read-again. If only clocks differ, set clock_skew in the mapping. " +
 		"With position, a record is also dropped if another one has had its number"
-	noteUnplaced     = "steps of unknown instances are skipped, since their action may lead to several states: give the mapping a state, or begins"
-	noteMaybeErased  = "steps are dropped that may be of erased instances: Spex keeps no identifiers of these, and cannot tell for sure"
+	noteUnplaced      = "steps of unknown instances are skipped, since their action may lead to several states: give the mapping a state, or begins"
+	noteMaybeErased   = "steps are dropped that may be of erased instances: Spex keeps no identifiers of these, and cannot tell for sure"
+	noteMaybeRepeated = "steps that count once are dropped, since Spex cannot tell whether their rows have counted before, and their totals become unknown: " +
+		"set REPLICA IDENTITY FULL on their table"
 	noteOtherMapping = "the mapping has changed since records were read: they count as they were mapped then. To judge those of a file or topic anew, use --read-again"
 	noteKept         = "instances are not judged anew, since they have steps from programs, from other mappings, or from before the start of this input"
 	noteWentBack     = "gap: Spex was restored or recovered, and lacks what was read since its backup, unless this input has it all. " +
@@ -40,6 +42,8 @@ func (p *Pipeline) noteDropped(it *item, r *spexv1.StepResponse) {
 		}
 	case client.EffectMaybeErased:
 		p.sayOnce(noteMaybeErased, "place", it.place.String())
+	case client.EffectMaybeRepeated:
+		p.sayOnce(noteMaybeRepeated, "place", it.place.String(), "instance", it.step.Id, "action", it.step.Action)
 	}
 	if r.Reading.GetOtherMapping() {
 		if p.sayOnce(noteOtherMapping); r.Effect == client.EffectAlreadyRead || r.Duplicate {

@@ -23,7 +23,7 @@ const remindEvery = time.Minute
 var Effects = [...]string{
 	client.EffectStep: "step", client.EffectBegan: "began", client.EffectAdopted: "adopted", client.EffectResynced: "resynced",
 	client.EffectUnchanged: "unchanged", client.EffectAlreadyRead: "already_read", client.EffectSkipped: "unknown", client.EffectForgotten: "forgotten",
-	client.EffectOutOfOrder: "out_of_order", client.EffectMaybeErased: "maybe_erased",
+	client.EffectOutOfOrder: "out_of_order", client.EffectMaybeErased: "maybe_erased", client.EffectMaybeRepeated: "maybe_repeated",
 }
 
 // Counts is what a run has done so far.
@@ -56,7 +56,7 @@ func (c Counts) Deviations() int64 {
 
 // Dropped returns how many steps Spex has neither judged nor refused, although they may be new.
 func (c Counts) Dropped() int64 {
-	return c.Effects[client.EffectOutOfOrder] + c.Effects[client.EffectMaybeErased]
+	return c.Effects[client.EffectOutOfOrder] + c.Effects[client.EffectMaybeErased] + c.Effects[client.EffectMaybeRepeated]
 }
 
 // Counts returns a copy of the counts.

@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/wire/protocol"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -46,7 +48,8 @@ func InWaves(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool, apply fun
 //   - The instance has already passed the expected numbers. The shard then applies none of
 //     the steps, and at most finds that they are duplicates.
 //   - The steps have rising positions in one source. The later step fails unless the position
-//     of the earlier one was read.
+//     of the earlier one was read. A request without a step may leave no position, so the one
+//     before it counts instead. If it has a past, which must not be overtaken, it ends its wave.
 //
 // In all other cases, the steps of an instance are proposed one by one. The first step may
 // fail because a step of another client has its number, and then the second step could still
@@ -70,9 +73,12 @@ func nextWave(steps []*Step, nextSeq func(fsm.Key) uint64, linked bool) (wave, r
 			wave = append(wave, s)
 			continue
 		}
-		if linked && !c.closed && rises(c.step.Request.GetPosition(), s.Request.GetPosition()) {
+		if linked && !c.closed && !pastAlone(c.step.Request) && rises(c.step.Request.GetPosition(), s.Request.GetPosition()) {
 			wave = append(wave, s)
-			s.Behind, c.step = c.step, s
+			if s.Behind = c.step; protocol.Alone(c.step.Request) {
+				s.Behind = c.step.Behind
+			}
+			c.step = s
 			chains[key] = c
 			continue
 		}
@@ -116,3 +122,5 @@ func Independent(steps []*Step) (batches [][]*Step) {
 	}
 	return batches
 }
+
+func pastAlone(r *spexv1.TransitionRequest) bool { return r.GetPast() != nil && protocol.Alone(r) }

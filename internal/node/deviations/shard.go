@@ -74,8 +74,11 @@ func horizonOf(catalog *fsm.Catalog, req *spexv1.ListDeviationsRequest) fsm.Hori
 // droppedSteps returns the part of a blind spot that an entry has, as package triage adds it up.
 func droppedSteps(e *ledger.Entry, why typesv1.Effect) *spexv1.BlindSpot {
 	b := &spexv1.BlindSpot{Kind: triage.MaybeErased, Spec: e.Spec, Total: e.Count, Count: e.Withdrawn, Example: &spexv1.Occurrence{Time: triage.Timestamp(e.Last)}}
-	if why == typesv1.Effect_EFFECT_OUT_OF_ORDER {
+	switch why {
+	case typesv1.Effect_EFFECT_OUT_OF_ORDER:
 		b.Kind = triage.OutOfOrder
+	case typesv1.Effect_EFFECT_MAYBE_REPEATED:
+		b.Kind = triage.MaybeRepeated
 	}
 	if len(e.Recent) > 0 {
 		b.Example.Instance, b.Example.EventTime = e.Recent[0].GetStep().GetKey().GetId(), happened(e.Recent[0])

@@ -20,6 +20,9 @@ const (
 	Unchecked = typesv1.ReportKind_REPORT_KIND_RULE_UNCHECKED
 )
 
+// ExistingRows is the reason in the key of a rule that the steps of a past have broken.
+const ExistingRows = 1
+
 // maxRecent is how many findings an entry keeps, and how many withdrawals.
 const maxRecent = 5
 
@@ -32,7 +35,7 @@ type Key struct {
 	// Transition has only the action of a lost step, and only the state of a timeout, as From.
 	Transition model.Transition
 	Rule       string
-	// Reason is why a step was lost, or why a rule was not checked.
+	// Reason is why a step was lost, why a rule was not checked, or ExistingRows.
 	Reason int32
 }
 
@@ -61,7 +64,9 @@ func KeyOf(r *statev1.ReportRecord) (Key, bool) {
 	case Lost:
 		k.Transition.Action, k.Reason = r.GetTransition().GetAction(), int32(r.GetLost().GetReason())
 	case Broken, Overdue:
-		k.Rule = r.GetFinding().GetRule()
+		if k.Rule = r.GetFinding().GetRule(); r.GetFinding().GetExistingRows() {
+			k.Reason = ExistingRows
+		}
 	case Unchecked:
 		k.Rule, k.Reason = r.GetFinding().GetRule(), int32(r.GetFinding().GetReason())
 	default:

@@ -38,10 +38,15 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation = fmt.Sprintf("%q stayed in state %q for more than %s after step %d.", id, strings.Join(f.Key, ""), within, f.Seq)
 	case f.Kind == Overdue:
 		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s of step %d %q.", id, name, noneCame(r.GetExpect()), within, f.Seq, f.Action)
+	case f.Kind == Unchecked && f.ExistingRows:
+		f.Explanation = fmt.Sprintf("Rule %s was not checked for the existing rows of %q: %s", name, id, whyUnchecked(f, form))
 	case f.Kind == Unchecked:
 		f.Explanation = fmt.Sprintf("Rule %s was not checked for %q: %s", name, id, whyUnchecked(f, form))
 	default:
 		f.Explanation = fmt.Sprintf("Step %d %q of %q breaks rule %s", f.Seq, f.Action, id, name)
+		if f.ExistingRows {
+			f.Explanation = fmt.Sprintf("Existing rows of %q for %q break rule %s", id, f.Action, name)
+		}
 		if filled, ok := r.withValues(f.Values); ok {
 			f.Explanation += fmt.Sprintf(", which requires %s: %s is false", strings.Join(strings.Fields(r.Require), " "), filled)
 		}
@@ -87,6 +92,14 @@ func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	place := fmt.Sprintf("step %d", f.FieldSeq)
 	if f.FieldSeq == 1 {
 		place = "its metadata"
+	} else if f.FieldSeq == 0 {
+		place = "an existing row"
+	}
+	switch {
+	case f.ExistingRows && f.Reason == noStep:
+		return fmt.Sprintf("no %q came before one of them. If that is allowed, let the rule test for it with count.", f.Field)
+	case f.ExistingRows && f.Reason == overLimit && f.Field != "":
+		return fmt.Sprintf("they have more than %d KiB of data. The totals have them all, and later steps are checked.", maxKeptBytes>>10)
 	}
 	switch f.Reason {
 	case missing:
@@ -99,6 +112,8 @@ func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 		return fmt.Sprintf("no %q came before step %d. If that is allowed, let the rule test for it with count.", f.Field, f.Seq)
 	case noTotals:
 		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history."
+	case pastTime:
+		return fmt.Sprintf("the existing rows for %q do not tell when they happened, or which was the last. Give them an event time.", f.Field)
 	case ambiguous:
 		return fmt.Sprintf("step %d may have had one of these actions: %s. Send its action and its old state.", f.Seq, f.Text)
 	case unseen:

@@ -22,7 +22,9 @@ func (c *check) bridge() {
 		return over
 	})
 	for _, r := range c.set.rules {
-		if !c.WholePast && !c.Stays || r.counts(c.Gap) {
+		if c.PastFollows && !c.WholePast {
+			r.lackSome(c.state, c.Gap)
+		} else if !c.WholePast && !c.Stays || r.counts(c.Gap) {
 			c.state.Incomplete |= r.bit()
 		}
 		if c.Ahead != nil && slices.ContainsFunc(r.Actions, c.Gap) && slices.ContainsFunc(r.Expect, c.Ahead) && c.deadline(r.index, "") < 0 {

@@ -94,6 +94,9 @@ type Past struct {
 	Now int64
 	// Unseen, unless it is nil, reports whether the instance may have taken an action that its earlier versions did not know.
 	Unseen func(action string) bool
+	// Unrecorded, unless it is nil, reports whether the steps may lack an action for another reason. It is set from feature.Past on,
+	// where only the totals of such actions become unknown, and a gap among the steps leaves the carried totals as they are.
+	Unrecorded func(action string) bool
 	// KeepsFindings is set from feature.EventTime on: a rebuilt deadline remembers the overdue one that it replaces.
 	KeepsFindings bool
 }
@@ -125,6 +128,9 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	}
 	m.Work += weight(replayed)
 	replayed = c.rebuilt.Expire(replayed, p.Now).State
+	if p.Unrecorded != nil {
+		replayed.Incomplete = replayed.Incomplete&^c.kept | state.Incomplete
+	}
 	state.Totals, state.Incomplete, state.Full = replayed.Totals, replayed.Incomplete, replayed.Full
 	for _, d := range replayed.Deadlines {
 		if d.Rule == StateTimeout && timed || d.Rule != StateTimeout && c.rebuilds(c.to.rules[d.Rule]) {
@@ -143,8 +149,8 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(uint32(a.Rule), uint32(b.Rule))) // as Check opens them
 	})
 	for _, r := range c.to.rules {
-		lacking := (state.Incomplete|state.Full)&r.bit() != 0 || lacksData(state.Totals, r)
-		if lacking { // a changed rule that was unchecked stays so while its totals are unknown
+		lacks := (state.Incomplete|state.Full|lacking(state))&r.bit() != 0 || lacksData(state.Totals, r)
+		if lacks { // a changed rule that was unchecked stays so while its totals are unknown
 			state.Unchecked |= c.moved(p.State.GetUnchecked()) & r.bit()
 		}
 		if !c.rebuilds(r) {
@@ -153,7 +159,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 		if len(r.Expect) > 0 && (p.First > 1 || replayed.Unchecked&r.bit() != 0) { // no later step would show that a deadline is missing
 			state.Unchecked |= r.bit()
 		}
-		m.Unchecked = m.Unchecked || lacking || state.Unchecked&r.bit() != 0
+		m.Unchecked = m.Unchecked || lacks || state.Unchecked&r.bit() != 0
 	}
 	if proto.Size(state) > 0 {
 		m.State = state
@@ -198,23 +204,47 @@ func (c *Change) carry(p Past) *statev1.RuleState {
 		Incomplete: c.moved(old.GetIncomplete()) & c.kept, Full: c.moved(old.GetFull()) & c.kept, Unchecked: c.moved(old.GetUnchecked()) & c.same,
 		Broken: c.moved(old.GetBroken()), Late: c.moved(old.GetLate()), EventClock: old.GetEventClock(), LogEnded: old.GetLogEnded(),
 	}
-	for r := reader(old.GetTotals()); len(r) > 0; {
-		n, key, values := r.number(), r.bytes(), r.bytes()
-		if place, ok := c.carried(int(n)); ok {
-			state.Totals = appendBytes(appendBytes(append(state.Totals, byte(place)), key), values)
-		}
-	}
+	state.Totals, state.Partial = c.carryEntries(old.GetTotals()), c.carryPartial(old.GetPartial())
 	for _, d := range old.GetDeadlines() {
 		if place, ok := c.carried(int(d.Rule)); ok {
 			state.Deadlines = append(state.Deadlines, p.deadline(d, place))
 		}
 	}
 	for _, r := range c.to.rules {
-		if c.rebuilds(r) && (p.First > 1 || p.Unseen != nil && r.counts(p.Unseen)) {
+		switch {
+		case !c.rebuilds(r):
+		case p.First == 1 && p.Unrecorded != nil:
+			r.lackSome(state, func(action string) bool { return p.Unrecorded(action) || p.Unseen != nil && p.Unseen(action) })
+		case p.First > 1 || p.Unseen != nil && r.counts(p.Unseen):
 			state.Incomplete |= r.bit()
 		}
 	}
 	return state
+}
+
+// carryEntries converts a list of entries, such as the totals.
+func (c *Change) carryEntries(old []byte) (list []byte) {
+	for r := reader(old); len(r) > 0; {
+		n, key, values := r.number(), r.bytes(), r.bytes()
+		if place, ok := c.carried(int(n)); ok {
+			list = appendEntry(list, place, key, values)
+		}
+	}
+	return list
+}
+
+// carryPartial converts what the rules keep of unknown totals, and of an open past.
+func (c *Change) carryPartial(old *statev1.PartialTotals) *statev1.PartialTotals {
+	var actions []*statev1.ActionTotals
+	for _, a := range old.GetActions() {
+		if unknown := c.moved(a.Unknown) & c.kept; unknown != 0 || a.Whole {
+			actions = append(actions, &statev1.ActionTotals{Action: a.Action, Unknown: unknown, Filling: c.moved(a.Filling) & c.kept, Whole: a.Whole})
+		}
+	}
+	if len(actions) == 0 {
+		return nil
+	}
+	return &statev1.PartialTotals{Actions: actions, Steps: slices.Clone(old.Steps), TooMany: old.TooMany, Times: c.carryEntries(old.Times)}
 }
 
 // deadline returns a copy of an old deadline for the new position of its rule.

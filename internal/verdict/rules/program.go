@@ -117,7 +117,7 @@ func (in *instruction) operand(st *Step, totals []value) value {
 	case "meta":
 		return st.meta(in.Field, in.Type)
 	case "time":
-		return value{n: numberOf(st.time())}
+		return st.timeValue()
 	}
 	return totals[in.total]
 }

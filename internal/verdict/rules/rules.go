@@ -130,9 +130,21 @@ type Step struct {
 	// ByEvents is set from feature.EventTime on. Sourced is set for a step of a source, which says by itself how far time has come.
 	// WentLive is set if the instance had an event clock until this step.
 	ByEvents, Sourced, WentLive bool
+	// PastFollows is set if TakePast comes after a Gap. Only the totals of the actions in the gap become unknown then.
+	PastFollows bool
+	// ofPast is set for a step of a past, which has no time but its event time.
+	ofPast bool
 }
 
 func (st *Step) time() int64 { return cmp.Or(st.EventTime, st.Arrived) }
+
+// timeValue returns the time of the step as an operand.
+func (st *Step) timeValue() value {
+	if st.ofPast && st.EventTime == 0 {
+		return value{unknown: &cause{reason: pastTime, field: st.Action}}
+	}
+	return value{n: numberOf(st.time())}
+}
 
 func (st *Step) data(field string, t typesv1.DataType) value {
 	text, ok := st.Data.get(field)
@@ -280,9 +292,9 @@ func (c *check) apply(u use) *cause {
 	switch {
 	case !u.triggers:
 	case len(u.Expect) > 0:
-		why = c.open(u.index, key, u.run(c.Step, totals))
+		why = c.open(u.index, key, u.run(c.Step, c.readable(u.rule, totals)))
 	default:
-		why = c.require(u.rule, key, totals)
+		why = c.require(u.rule, key, c.readable(u.rule, totals))
 	}
 	if u.counts && known && !c.add(u.rule, key, e, totals) && why == nil && len(c.findings) == found {
 		return &cause{reason: overLimit}

@@ -82,8 +82,8 @@ func (c *check) totals(list []value, r *rule, e entry) (_ []value, known bool) {
 		switch {
 		case lost != nil:
 			list = append(list, value{unknown: lost})
-		case e.from == e.to && (t.Op == "last" || t.Op == "last_time"):
-			list = append(list, value{unknown: &cause{reason: noStep, field: t.Action}})
+		case e.from == e.to:
+			list = append(list, noSteps(t))
 		default:
 			list = append(list, e.values.value())
 		}
@@ -91,25 +91,51 @@ func (c *check) totals(list []value, r *rule, e entry) (_ []value, known bool) {
 	return list, lost == nil
 }
 
-// add adds the step to totals. It returns false if there is no room, and the rule has no totals for the key from then on.
+func isLast(t *typesv1.Instruction) bool { return t.Op == "last" || t.Op == "last_time" }
+
+// noSteps returns a total before the first step.
+func noSteps(t *typesv1.Instruction) value {
+	if isLast(t) {
+		return value{unknown: &cause{reason: noStep, field: t.Action}}
+	}
+	return value{}
+}
+
+// counted returns a total with the step.
+func (c *check) counted(t *typesv1.Instruction, v value) value {
+	switch {
+	case t.Action != c.Action:
+		return v
+	case t.Op == "count":
+		return v.plus(value{n: number{lo: unit}})
+	case t.Op == "sum":
+		return v.plus(c.data(t.Field, t.Type))
+	case t.Op == "last":
+		return c.data(t.Field, t.Type)
+	}
+	return c.timeValue()
+}
+
+// add adds the step to totals. It returns the result of store.
 func (c *check) add(r *rule, key string, e entry, totals []value) bool {
 	values := make([]byte, 0, 96)
 	for i, t := range r.totals {
-		v := totals[i]
-		switch {
-		case t.Action != c.Action:
-		case t.Op == "count":
-			v = v.plus(value{n: number{lo: unit}})
-		case t.Op == "sum":
-			v = v.plus(c.data(t.Field, t.Type))
-		case t.Op == "last":
-			v = c.data(t.Field, t.Type)
-		default:
-			v = value{n: numberOf(c.time())}
-		}
-		values = appendValue(values, v)
+		values = appendValue(values, c.counted(t, totals[i]))
 	}
-	next := appendBytes(appendBytes(append(make([]byte, 0, 160), byte(r.index)), key), values)
+	fits := c.store(r, key, e, values)
+	if fits && c.state.Partial != nil && c.fills(r, c.Action) {
+		c.setLatest(r, key, afterPast)
+	}
+	return fits
+}
+
+func appendEntry[T string | []byte](b []byte, rule int, key T, values []byte) []byte {
+	return appendBytes(appendBytes(append(b, byte(rule)), key), values)
+}
+
+// store replaces an entry. It returns false if there is no room, and the rule has no totals for the key from then on.
+func (c *check) store(r *rule, key string, e entry, values []byte) bool {
+	next := appendEntry(make([]byte, 0, 160), r.index, key, values)
 	fits := len(c.state.Totals)-(e.to-e.from)+len(next) <= spec.MaxTotalsBytes && (key == "" || e.keys < spec.MaxKeys)
 	if !fits {
 		c.state.Full |= r.bit()

@@ -36,6 +36,7 @@ const (
 	OldCatalog     = "catalog"
 	OutOfOrder     = "out_of_order"
 	MaybeErased    = "maybe_erased"
+	MaybeRepeated  = "maybe_repeated"
 )
 
 // Incomplete returns the first blind spot for which a list may lack deviations or have them in a wrong state, or nil.

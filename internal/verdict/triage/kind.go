@@ -83,7 +83,7 @@ func Part(k ledger.Key) *spexv1.DeviationInfo {
 	case Lost:
 		d.Transition, d.LossReason = &typesv1.Transition{Action: t.Action}, typesv1.LossReason(k.Reason)
 	case RuleBroken, RuleOverdue, Unlisted:
-		d.Conformance = conformance.Forbidden
+		d.Conformance, d.ExistingRows = conformance.Forbidden, d.Kind == RuleBroken && k.Reason == ledger.ExistingRows
 	}
 	return d
 }
@@ -92,6 +92,8 @@ func Part(k ledger.Key) *spexv1.DeviationInfo {
 func PartOf(r *spexv1.Report) *spexv1.DeviationInfo {
 	k := ledger.Key{Spec: r.GetSpec(), Kind: cmp.Or(r.GetFinding().GetKind(), r.GetKind()), Rule: r.GetFinding().GetRule()}
 	switch {
+	case r.GetFinding().GetExistingRows():
+		k.Reason = ledger.ExistingRows
 	case k.Kind == ledger.Timeout:
 		k.Transition.From = r.GetState()
 	case r.GetOrigin().GetDeviates() && k.Rule == "":
@@ -109,6 +111,8 @@ func describe(d *spexv1.DeviationInfo) {
 	switch rule, state, action := strconv.Quote(d.Rule), strconv.Quote(d.InstanceState), d.Transition.GetAction(); {
 	case d.Kind == Step:
 		d.Title, d.Where = transitionOf(d.Transition).String(), "conformance == "+strconv.Quote(d.Conformance)
+	case d.ExistingRows:
+		d.Title, d.Where = "existing rows break rule "+rule, rule+" in broken_rules"
 	case d.Kind == RuleBroken:
 		d.Title, d.Where = fmt.Sprintf("rule %s is broken", rule), rule+" in broken_rules"
 	case d.Kind == RuleOverdue && d.Rule == "":

@@ -156,6 +156,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "step") + " dropped as out of order"
 		case MaybeErased:
 			clause = wording.Count(count, "step") + " dropped as perhaps erased"
+		case MaybeRepeated:
+			clause = wording.Count(count, "step") + " dropped as perhaps repeated"
 		case ShardSilent:
 			clause = wording.Count(count, "shard") + " did not respond"
 		case OldCatalog:

@@ -8,7 +8,17 @@ import spexv1 "github.com/spexio/spex/proto/spex/v1"
 func Observed(r *spexv1.TransitionRequest) bool {
 	return r.GetAction() == "" && r.GetToState() != "" || r.GetFromState() != "" || r.GetPosition() != nil || r.GetSpec() != "" ||
 		r.GetAdopt() || r.GetSkipUnknown() || Standalone(r) ||
-		r.GetSpecVersion() != 0 || len(r.GetMeta()) > 0 || r.GetEventClock() || r.GetMinCatalogIndex() != 0 || r.GetReading() != nil
+		r.GetSpecVersion() != 0 || len(r.GetMeta()) > 0 || r.GetEventClock() || r.GetMinCatalogIndex() != 0 || r.GetReading() != nil || AboutRows(r)
+}
+
+// AboutRows reports whether a request has a past or links, or counts once.
+func AboutRows(r *spexv1.TransitionRequest) bool {
+	return r.GetPast() != nil || r.GetOnce() != nil || len(r.GetLinks()) > 0
+}
+
+// Alone reports whether a request has a past or links, and no step.
+func Alone(r *spexv1.TransitionRequest) bool {
+	return r.GetAction() == "" && r.GetToState() == "" && !Standalone(r) && (r.GetPast() != nil || len(r.GetLinks()) > 0)
 }
 
 // MayBegin reports whether a step begins its instance if that is unknown.

@@ -200,7 +200,7 @@ func (s ingestJSON) check(g view.Gates, outOfOrder uint64) error {
 	switch {
 	case g.Any() && outOfOrder > 0:
 		return cli.AnswerNo("not everything was checked: %s out of order", cli.Plural(outOfOrder, "step"))
-	case g.Any() && s.Steps == dropped+s.Waiting+s.Effects["forgotten"]+s.Effects["maybe_erased"]:
+	case g.Any() && s.Steps == dropped+s.Waiting+s.Effects["forgotten"]+s.Effects["maybe_erased"]+s.Effects["maybe_repeated"]:
 		return cli.AnswerNo("nothing was checked: no record became a step")
 	case g.Unchecked && len(missed) > 0:
 		return cli.AnswerNo("not everything was checked: %s", strings.Join(missed, ", "))

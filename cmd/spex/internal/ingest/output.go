@@ -26,7 +26,7 @@ type ingestJSON struct {
 	Steps        int64               `json:"steps"`         // the steps of the other records: the sum of the next three
 	Refused      int64               `json:"refused"`       // steps that Spex refused
 	Waiting      int64               `json:"waiting"`       // steps that had no response when the run ended
-	Effects      map[string]int64    `json:"effects"`       // the other steps: `step`, `began`, `adopted`, `resynced`, `unchanged`, `already_read`, `unknown`, `forgotten`, `out_of_order`, `maybe_erased`
+	Effects      map[string]int64    `json:"effects"`       // the other steps: `step`, `began`, `adopted`, `resynced`, `unchanged`, `already_read`, `unknown`, `forgotten`, `out_of_order`, `maybe_erased`, `maybe_repeated`
 	Conformance  map[string]int64    `json:"conformance"`   // the steps that this run stored: `ok`, `new`, `pending`, `unclear`, `forbidden`
 	Deviations   int64               `json:"deviations"`    // the sum of `unclear` and `forbidden`
 	Gaps         int                 `json:"gaps"`          // how often the source had lost records before they were read
@@ -78,6 +78,7 @@ func (t tallies) after(total any) string {
 
 var effectWords = map[string]string{
 	"step": "taken", "already_read": "already read", "unknown": "of unknown instances", "out_of_order": "dropped as out of order", "maybe_erased": "dropped as perhaps erased",
+	"maybe_repeated": "dropped as perhaps repeated",
 }
 
 func (s ingestJSON) draw(w io.Writer, p cli.Painter) {

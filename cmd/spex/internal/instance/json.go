@@ -134,6 +134,8 @@ type InstanceHistoryJSON struct {
 	HeldSteps    []heldStepJSON `json:"held_steps"`     // in the order of their arrival; empty with `--page`
 	LostSteps    []lostStepJSON `json:"lost_steps"`     // held steps that could not be applied, oldest first; empty with `--page`
 	Positions    []positionJSON `json:"positions"`      // the last position of each source
+	Links        []string       `json:"links"`          // the identifiers of related instances, oldest first
+	MoreLinks    bool           `json:"more_links"`     // there have been more links than these
 	NextPage     string         `json:"next_page"`      // with `--history`, the `--page` for older steps; empty if there are none
 	Read         readJSON       `json:"read"`           // how fresh the response is
 }

@@ -76,6 +76,8 @@ func readInstance(ctx context.Context, c *client.Client, id string, stale bool) 
 		InstanceJSON: InstanceToJSON(got.GetInstance()),
 		History:      []stepJSON{},
 		Positions:    cli.MapSlice(got.GetInstance().GetPositions(), positionToJSON),
+		Links:        append([]string{}, got.GetInstance().GetLinks()...),
+		MoreLinks:    got.GetInstance().GetMoreLinks(),
 		HeldSteps:    heldStepsToJSON(got.GetHeld()),
 		LostSteps:    cli.MapSlice(got.GetLost(), lostStepToJSON),
 		Read:         readToJSON(got.GetRead(), stale),
@@ -112,6 +114,8 @@ func readNewest(ctx context.Context, c *client.Client, id string, stale bool, n 
 		FirstKeptSeq: got.GetFirstKeptSeq(),
 		History:      []stepJSON{},
 		Positions:    cli.MapSlice(got.GetInstance().GetPositions(), positionToJSON),
+		Links:        append([]string{}, got.GetInstance().GetLinks()...),
+		MoreLinks:    got.GetInstance().GetMoreLinks(),
 		HeldSteps:    heldStepsToJSON(got.GetHeld()),
 		LostSteps:    cli.MapSlice(got.GetLost(), lostStepToJSON),
 		NextPage:     got.GetNextPageToken(),
@@ -141,6 +145,11 @@ func drawInstance(w io.Writer, p cli.Painter, i InstanceHistoryJSON, newest int)
 	}
 	for _, key := range slices.Sorted(maps.Keys(i.Meta)) {
 		l.Add("meta "+key, i.Meta[key])
+	}
+	if links := strings.Join(i.Links, ", "); i.MoreLinks {
+		l.Add("links", links+", and earlier ones that are not kept")
+	} else if links != "" {
+		l.Add("links", links)
 	}
 	for _, at := range i.Positions {
 		l.Add("read to", at.String())

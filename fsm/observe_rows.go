@@ -1,0 +1,132 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rows"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// An observation can tell the past of its instance, count once for a row, and name links. Packages rows and rules decide what that
+// means. This file tells them about the instance.
+
+// aboutRows reports whether an observation has a field that begins at feature.Past.
+func aboutRows(o *statev1.Observation) bool {
+	return o.GetPast() != nil || o.GetOnce() != nil || len(o.GetLinks()) > 0
+}
+
+// alone reports whether a request has a past or links, and no step.
+func alone(c *statev1.Step) bool {
+	o := c.GetObservation()
+	return c.GetAction() == "" && c.GetToState() == "" && o.GetMode() == statev1.Observation_MODE_SKIP_UNKNOWN && aboutRows(o)
+}
+
+// novelty returns whether the step of an observation is new to the instance.
+func (in *instance) novelty(c *statev1.Step) rows.Novelty {
+	o := c.GetObservation()
+	return in.rows.Judge(c.GetAction(), o.GetOnce(), o.GetPast(), in.adopted)
+}
+
+// observeRows is the end of observe for a known instance and an observation that is aboutRows.
+func (s *Shard) observeRows(rec *record, p *specState, c *statev1.Step, steps []planned, novelty rows.Novelty, req request) Result {
+	o, in := c.GetObservation(), rec.live
+	var found []*typesv1.Finding
+	if len(steps) > 0 && o.GetMode() == statev1.Observation_MODE_RESYNC {
+		req.past = o.GetPast()
+	} else if o.GetPast() != nil {
+		found = s.takePast(p, rec.key, in, o.GetPast(), in.state)
+	}
+	if in.rows.Note(o.GetOnce()); novelty == rows.MaybeRepeated {
+		in.rows.Drop(c.GetAction())
+		in.rules = p.ruleSet.Lack(in.rules, c.GetAction())
+		s.put(rec)
+		s.countDropped(rec.key, rec, c, effectMaybeRepeated)
+		return s.storeNoStep(rec.key, rec, c, req, effectMaybeRepeated)
+	}
+	if in.rows.Link(o.GetLinks()); len(steps) > 0 {
+		return s.storeSteps(rec, p, steps, req)
+	}
+	s.put(rec)
+	res := s.storeNoStep(rec.key, rec, c, req, effectUnchanged)
+	if answer := res.Value.(*StepResult); len(found) > 0 && !s.unread {
+		for i, f := range found {
+			found[i] = p.ruleSet.Explain(f, rec.key.ID)
+		}
+		if answer.Findings = findingsOf(found); len(answer.Findings.Rules(rules.Broken)) > 0 {
+			answer.Conformance = conformance.Forbidden
+		}
+	}
+	return res
+}
+
+// takePast applies a part of a past to an instance that has come to a state, and returns what rules have found.
+func (s *Shard) takePast(p *specState, key Key, in *instance, part *statev1.PastPart, state string) []*typesv1.Finding {
+	if !in.rows.Expects(part) {
+		return nil
+	}
+	if in.adopted {
+		in.rows.Take(part, nil)
+	} else {
+		in.rows.Take(part, func(action string) bool { return in.history.hasJust(action, part.Steps) })
+	}
+	res := p.ruleSet.TakePast(in.rules, rules.Told{
+		PastPart: part, Seq: in.seq, Meta: in.meta, Ever: func(action string) bool { return p.mayHaveTaken(in, state, action) },
+	})
+	s.takeResult(p, key, in, res)
+	return res.Findings
+}
+
+// mayHaveTaken reports whether an instance may have taken an action on its way to a state. Its history may show another way than
+// the specification has.
+func (p *specState) mayHaveTaken(in *instance, state, action string) bool {
+	initial := p.definition.GetInitialState()
+	if p.gapBetween(initial, state).mayHave(action) || in.offModel && !in.history.has(1) {
+		return true
+	}
+	for seq := in.history.first; in.history.has(seq); seq++ {
+		if st := in.history.at(seq); st.t.Action == action || st.kind != stepReported && p.gapBetween(initial, st.t.To).mayHave(action) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasJust reports whether the steps with an action have the same data as those of a past.
+func (h *history) hasJust(action string, past []*statev1.PastRow) bool {
+	var seen, told []string
+	for seq := h.first; h.has(seq); seq++ {
+		if st := h.at(seq); st.t.Action == action {
+			seen = append(seen, string(st.data))
+		}
+	}
+	for _, row := range past {
+		if row.Action == action {
+			told = append(told, row.Data)
+		}
+	}
+	slices.Sort(seen)
+	slices.Sort(told)
+	return slices.Equal(seen, told)
+}
+
+// unrecorded returns a function that reports whether the history of an instance may lack steps with an action, although it shows no
+// gap. A resynchronisation that finds its instance in the same state may store no step. p is the version that would count them.
+func (p *specState) unrecorded(in *instance) func(action string) bool {
+	listed := in.rows.Unrecorded()
+	return func(action string) bool {
+		for seq := in.history.first; in.rows.Record.GetGap() && in.history.has(seq); seq++ {
+			if state := in.history.at(seq).t.To; p.gapBetween(state, state).mayHave(action) {
+				return true
+			}
+		}
+		return slices.Contains(listed, action)
+	}
+}
+
+// Links returns the identifiers of the related instances, the oldest first. more is set if there have been others.
+func (v *InstanceView) Links() (links []string, more bool) {
+	return slices.Clone(v.rows.Record.GetLinks()), v.rows.Record.GetMoreLinks()
+}

@@ -1,0 +1,53 @@
+package fsm
+
+import (
+	"strings"
+
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// addRows reads past=ACTIONS opening=ACTIONS steps=ACTION:N:KEY,... part=more,continues once=KEY row=fresh|ends links=IDS total=N.
+func (a args) addRows(o *statev1.Observation) {
+	list := func(key string) []string {
+		return strings.FieldsFunc(a.value(key), func(r rune) bool { return r == ',' })
+	}
+	if a.value("past")+a.value("opening")+a.value("part") != "" {
+		o.Past = &statev1.PastPart{
+			Actions: list("past"), OpeningActions: list("opening"), More: strings.Contains(a.value("part"), "more"), Continues: strings.Contains(a.value("part"), "continues"),
+		}
+	}
+	for _, text := range list("steps") {
+		f := strings.Split(text+":", ":")
+		o.Past.Steps = append(o.Past.Steps, &statev1.PastRow{Action: f[0], Data: string(rules.DataOf(map[string]string{"n": f[1]})), Once: a.parse("0" + f[2])})
+	}
+	if key := a.number("once"); key != 0 {
+		o.Once = &typesv1.Once{Key: key, Fresh: a.value("row") == "fresh", Ends: a.value("row") == "ends"}
+	}
+	if o.Links = list("links"); a.value("total") != "" {
+		o.Meta = string(rules.DataOf(map[string]string{"total": a.value("total")}))
+	}
+}
+
+func askRows(a args, m *Shard) {
+	if a.word(0) == "ledger" {
+		entries, _ := m.Ledger("default", "")
+		for _, e := range entries {
+			if why, dropped := e.Dropped(); dropped {
+				a.s.printf("%d dropped as %s", e.Count, lowerName(why, "EFFECT_"))
+			} else {
+				a.s.printf("%d times %s, lately: %s", e.Count, lowerName(e.Kind, "REPORT_KIND_"), m.Finding(e.Recent[0]).GetExplanation())
+			}
+		}
+		return
+	}
+	v, found := m.Instance(a.key(1))
+	if !found {
+		a.s.printf("no instance")
+		return
+	}
+	broken, _, unchecked := v.Rules()
+	links, _ := v.Links()
+	a.s.printf("%s: %s, broken %v, unchecked %v, links %v", v.Key.ID, v.Conformance, broken, unchecked, links)
+}

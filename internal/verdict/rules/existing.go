@@ -1,0 +1,157 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// The steps of a past are checked against the rules that read totals. Nobody knows their order, and to try all orders would take
+// too long. So a step is blamed only if it breaks a rule in the extreme ones: after all steps of the other actions, and before all
+// of them. Within its own action, the same holds, unless it must have been the last.
+
+// maxKeptBytes bounds the steps that an open past keeps for the check.
+const maxKeptBytes = 64 << 10
+
+func (u use) checksRows() bool { return u.triggers && len(u.Expect) == 0 && len(u.totals) > 0 }
+
+// limitKept gives up the check of an open past that has too many steps.
+func limitKept(p *statev1.PartialTotals) {
+	size := 0
+	for _, row := range p.Steps {
+		size += row.SizeVT()
+	}
+	if size > maxKeptBytes {
+		p.Steps, p.TooMany = nil, true
+	}
+}
+
+// checkRows checks the steps of a past that is complete. A rule gets one finding at most, and none that it has had for the instance.
+func (c *check) checkRows(seq uint64) {
+	p := c.state.Partial
+	slices.SortStableFunc(p.Steps, func(a, b *statev1.PastRow) int { // those without a time, and then the latest
+		return cmp.Or(cmp.Compare(min(uint64(a.EventTime), 1), min(uint64(b.EventTime), 1)), cmp.Compare(b.EventTime, a.EventTime))
+	})
+	for _, r := range c.set.rules {
+		var why *cause
+		var action string
+		for _, a := range p.Actions {
+			if c.state.Broken&r.bit() != 0 || !a.Whole && a.Filling&r.bit() == 0 || !(use{rule: r, triggers: slices.Contains(r.Actions, a.Action)}).checksRows() {
+				continue
+			}
+			if unchecked := c.checkAction(r, a.Action); why == nil {
+				why, action = unchecked, a.Action
+			}
+		}
+		if why != nil && (c.state.Broken|c.state.Unchecked)&r.bit() == 0 {
+			c.Action = action
+			c.uncheck(r, why)
+		}
+	}
+	for _, f := range c.findings {
+		f.Seq, f.ExistingRows = seq, true
+	}
+}
+
+// checkAction checks the steps with one action against a rule, until one breaks it. It returns why some are unchecked, or nil.
+func (c *check) checkAction(r *rule, action string) (why *cause) {
+	if c.state.Partial.TooMany {
+		return &cause{reason: overLimit, field: action}
+	}
+	var keys []string
+	byKey := map[string][]*statev1.PastRow{}
+	for _, row := range c.state.Partial.Steps {
+		if row.Action != action {
+			continue
+		}
+		c.at(row)
+		key, unknown := c.key(r)
+		if why = cmp.Or(why, unknown); unknown != nil {
+			continue
+		}
+		if byKey[key] == nil {
+			keys = append(keys, key)
+		}
+		byKey[key] = append(byKey[key], row)
+	}
+	for _, key := range keys {
+		totals, _ := c.totals(make([]value, 0, 4), r, findEntry(c.state.Totals, r.index, key))
+		g := group{c, r, byKey[key], c.readable(r, totals), make([]value, len(totals))}
+		blamed, unknown := g.blame()
+		if why = cmp.Or(why, unknown); blamed >= 0 {
+			c.require(r, key, g.before(blamed, true, true))
+			break
+		}
+	}
+	return why
+}
+
+// group has the steps of a past with one action and key, in the order of checkRows, and the totals of a rule after all steps.
+type group struct {
+	*check
+	rule            *rule
+	rows            []*statev1.PastRow
+	totals, scratch []value
+}
+
+// blame returns a step that breaks the rule, or -1 and perhaps why a step is unchecked.
+func (g group) blame() (blamed int, why *cause) {
+	lastBreaks := true
+	for i, row := range g.rows {
+		breaks := func(own, others bool) bool { return g.rule.run(g.Step, g.before(i, own, others)) == truth(false) }
+		v := g.rule.run(g.Step, g.before(i, true, true))
+		asLast := v == truth(false) && breaks(true, false)
+		if asLast && breaks(false, true) && breaks(false, false) {
+			return i, nil
+		}
+		if newest := g.rows[0].EventTime; newest == 0 || row.EventTime == newest {
+			lastBreaks = lastBreaks && asLast
+		}
+		why = cmp.Or(why, v.unknown)
+	}
+	if lastBreaks {
+		return 0, nil
+	}
+	return -1, why
+}
+
+// before makes a step the present one, and returns the totals before it, until the next call. own puts the rest of the group before
+// the step, and others the steps of all other actions.
+func (g group) before(i int, own, others bool) []value {
+	for n, t := range g.rule.totals {
+		v, same := g.totals[n], t.Action == g.rows[i].Action
+		switch {
+		case same && !own, !same && !others:
+			v = noSteps(t)
+		case !same:
+		case isLast(t):
+			v = g.lastBeside(i, t)
+		default:
+			g.at(g.rows[i])
+			term := g.counted(t, value{})
+			v = combine("-", v, term)
+		}
+		g.scratch[n] = v
+	}
+	g.at(g.rows[i])
+	return g.scratch
+}
+
+// lastBeside returns a total that reads the last step of the group but one.
+func (g group) lastBeside(i int, t *typesv1.Instruction) value {
+	v, seen := noSteps(t), false
+	var latest int64
+	for n, row := range g.rows[:min(len(g.rows), 3)] {
+		switch {
+		case n == i:
+		case !seen:
+			g.at(row)
+			v, latest, seen = g.counted(t, v), row.EventTime, true
+		case latest == 0 || latest == row.EventTime:
+			return value{unknown: &cause{reason: pastTime, field: t.Action}}
+		}
+	}
+	return v
+}
