@@ -34,7 +34,7 @@ func (s *Step) needs() (needs []source.Need) {
 		}
 		columns := x.Columns()
 		for _, c := range columns {
-			n := source.Need{Column: c.Name, Old: c.Before && c.InUpdates && updates, Place: x.place.String()}
+			n := source.Need{Table: s.Table, Column: c.Name, Old: c.Before && c.InUpdates && updates, Place: x.place.String()}
 			n.Optional = slices.ContainsFunc(slices.Concat(conditions, columns), func(other expr.Column) bool {
 				return other.Asked && other.Name == c.Name && (other.Before || !c.Before)
 			})

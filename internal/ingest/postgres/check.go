@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/spexio/spex/internal/text/wording"
 )
 
 // A setup is a database that has passed the checks.
@@ -15,6 +17,8 @@ type setup struct {
 	tables []*table
 	// warnings say what works less well than its owner may think.
 	warnings []string
+	// unread says which rows of the tables are never read, or is empty.
+	unread string
 }
 
 // findings are what keeps a database from being read, or from being read without harm.
@@ -24,11 +28,22 @@ type findings struct {
 	repairs, publishing []string
 	// needsPerson is set if a problem has no statement that is right for everybody.
 	needsPerson bool
+	// unmet counts the problems that are needs of the mapping.
+	unmet int
+
+	// version is the server's. publication is nil if there is none with the name.
+	version         int
+	publicationName string
+	publication     *publication
+	// wantsStored is set if the publication is to send stored generated columns.
+	wantsStored bool
 }
 
 // add notes a problem with the statement that repairs it, or with "".
 func (f *findings) add(sql, format string, args ...any) {
-	f.problems = append(f.problems, fmt.Sprintf(format, args...))
+	if problem := fmt.Sprintf(format, args...); !slices.Contains(f.problems, problem) {
+		f.problems = append(f.problems, problem)
+	}
 	f.needsPerson = f.needsPerson || sql == ""
 	if sql != "" && !slices.Contains(f.repairs, sql) {
 		f.repairs = append(f.repairs, sql)
@@ -36,7 +51,9 @@ func (f *findings) add(sql, format string, args ...any) {
 }
 
 func (f *findings) warn(format string, args ...any) {
-	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+	if warning := fmt.Sprintf(format, args...); !slices.Contains(f.warnings, warning) {
+		f.warnings = append(f.warnings, warning)
+	}
 }
 
 // needsSuperuser finds the statements that the owner of a database may not run.
@@ -69,7 +86,7 @@ func (f *findings) err(database string) error {
 }
 
 // check reads the catalog, and returns a fatal error unless the tables can be read without harm.
-// Free slots matter only at a start.
+// Free slots matter only at a start. Later on, a database that only lacks what the mapping needs is waited for.
 func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 	srv, err := queryRow[server](ctx, d, serverSQL)
 	if err != nil {
@@ -82,12 +99,19 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 	if err != nil {
 		return nil, err
 	}
-	var f findings
+	publications, err := query[*publication](ctx, d, publicationSQL, s.Publication)
+	if err != nil {
+		return nil, fmt.Errorf("look up publication %s: %w", s.Publication, err)
+	}
+	f := findings{version: srv.Version, publicationName: s.Publication, publication: append(publications, nil)[0]}
 	wanted := 0
 	if start {
 		wanted = s.slotsWanted(slots)
 	}
 	f.checkServer(srv, wanted)
+	if srv.Backend != d.conn.PID() {
+		f.warn("%s leads to a pooler or proxy, such as PgBouncer: %s", s.URLEnv, avoidPooler)
+	}
 	found := &setup{server: srv}
 	for _, name := range s.Tables {
 		t, err := findTable(ctx, d, name, s.Publication)
@@ -100,34 +124,55 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 			f.add("", "%s is a view or a foreign table, whose changes PostgreSQL does not log. Name the table behind it.", t)
 		case !slices.ContainsFunc(found.tables, func(other *table) bool { return other.OID == t.OID }):
 			f.checkRights(t, srv.Role)
-			f.checkIdentity(t)
 			found.tables = append(found.tables, t)
 		}
 	}
-	publications, err := query[*publication](ctx, d, publicationSQL, s.Publication)
-	if err != nil {
-		return nil, fmt.Errorf("look up publication %s: %w", s.Publication, err)
+	f.checkNeeds(s.Needs, found.tables)
+	for _, t := range found.tables {
+		f.checkIdentity(t)
 	}
-	f.checkPublication(s.Publication, append(publications, nil)[0], found.tables)
+	f.checkPublication(found.tables)
+	found.unread = f.checkUnread(found.tables)
 	if len(f.publishing) > 0 && len(slots) > 0 && !s.ReadOnly {
 		f.problems = append(f.problems, "The slot lacks the changes that were not published. Run 'spex ingest drop-slot' too, so that all rows are read again.")
 	}
 	found.warnings = f.warnings
+	if s.connected && f.unmet > 0 && f.unmet == len(f.problems) {
+		return nil, unmet{f.problems, f.repairs}
+	}
+	if len(f.problems) == 0 {
+		s.tell(found)
+	}
 	return found, f.err(srv.Database)
+}
+
+// tell logs the warnings that are new in this run, and keeps what is not read for the status.
+func (s *reader) tell(found *setup) {
+	for _, text := range found.warnings {
+		if _, said := s.warned.LoadOrStore(text, true); !said {
+			s.Log.Warn(text)
+		}
+	}
+	s.unread.Store(found.unread)
 }
 
 // checkServer takes the number of slots that must be free.
 func (f *findings) checkServer(srv server, wanted int) {
-	const restart = " -- then restart PostgreSQL"
+	set := func(name string, value any, format string, args ...any) {
+		if how := srv.howToSet(name, fmt.Sprint(value)); how != "" {
+			f.problems = append(f.problems, fmt.Sprintf(format, args...)+" To change that, "+how+", and restart the server.")
+		} else {
+			f.add(fmt.Sprintf("ALTER SYSTEM SET %s = %v; -- then restart PostgreSQL", name, value), format, args...)
+		}
+	}
 	if srv.WALLevel != "logical" {
-		f.add("ALTER SYSTEM SET wal_level = logical;"+restart, "wal_level is %s, and must be logical.", srv.WALLevel)
+		set("wal_level", "logical", "wal_level is %s, and must be logical.", srv.WALLevel)
 	}
 	if srv.MaxSenders == 0 {
-		f.add("ALTER SYSTEM SET max_wal_senders = 10;"+restart, "max_wal_senders is 0.")
+		set("max_wal_senders", 10, "max_wal_senders is 0.")
 	}
 	if srv.MaxSlots-srv.UsedSlots < wanted {
-		f.add(fmt.Sprintf("ALTER SYSTEM SET max_replication_slots = %d;%s", srv.UsedSlots+4, restart),
-			"%d of %d replication slots are in use, and the start needs %d more.", srv.UsedSlots, srv.MaxSlots, wanted)
+		set("max_replication_slots", srv.UsedSlots+4, "%d of %d replication slots are in use, and the start needs %d more.", srv.UsedSlots, srv.MaxSlots, wanted)
 	}
 	if !srv.Replicates {
 		sql := "ALTER ROLE " + identifier(srv.Role) + " REPLICATION;"
@@ -155,36 +200,26 @@ func (f *findings) checkRights(t *table, role string) {
 	}
 }
 
-// checkIdentity finds what would make PostgreSQL refuse the application's updates and deletes.
-func (f *findings) checkIdentity(t *table) {
-	if t.Kind == "p" && len(t.Key) == 0 && !t.Published {
-		f.add("", "%s is partitioned and has no primary key: once it is published, every UPDATE in a new partition fails. Give it a primary key.", t)
-		return
-	}
-	fails := "once it is published, every UPDATE and DELETE of it fails"
-	if t.Published {
-		fails = "as it is published, every UPDATE and DELETE of it FAILS NOW"
-	}
-	for _, p := range t.parts {
-		name, full := p.Schema+"."+p.Name, "ALTER TABLE "+p.quoted()+" REPLICA IDENTITY FULL;"
+// checkUnread returns what it says of the rows that seem to be in the tables, and are in others.
+func (f *findings) checkUnread(tables []*table) string {
+	var notes []string
+	for _, t := range tables {
+		var names []string
+		for _, other := range t.Unread {
+			if !slices.ContainsFunc(tables, func(t *table) bool { return t.OID == other.OID }) {
+				names = append(names, other.Name)
+			}
+		}
 		switch {
-		case p.Unlogged:
-			f.add("", "%s is unlogged, so PostgreSQL does not log its changes.", name)
-		case p.Full && t.Listed:
-			f.add("", "%s has REPLICA IDENTITY FULL and a column list: %s. Publish all its columns.", name, fails)
-		case p.Full:
-		case len(p.Identity) == 0 && t.Listed:
-			f.add("", "%s has a column list and no replica identity: %s. Give it a primary key.", name, fails)
-		case len(p.Identity) == 0:
-			f.add(full, "%s has no primary key that serves as its replica identity: %s.", name, fails)
-		case t.Listed && len(without(p.Identity, t.Columns)) > 0:
-			f.add("", "The column list of %s lacks %s of its key: %s. Add that to the list.", name, without(p.Identity, t.Columns)[0], fails)
-		case len(without(t.FilterColumns, p.Identity)) > 0:
-			f.add("", "The row filter of %s reads %s, which is not in its key: %s. Filter with 'when' in the mapping.", name, without(t.FilterColumns, p.Identity)[0], fails)
-		case t.Identity == "f":
-			f.warn("REPLICA IDENTITY FULL of %s does not reach its partition %s, whose updates have no e.before. For that, run: %s", t, name, full)
+		case len(names) == 0:
+		case t.Kind == "p":
+			notes = append(notes, fmt.Sprintf("the rows in the foreign partitions of %s are not read (%s): PostgreSQL does not log their changes", t, wording.List(names, "and")))
+		default:
+			notes = append(notes, fmt.Sprintf("the rows in the tables that inherit from %s are not read (%s): add them to tables in the mapping", t, wording.List(names, "and")))
 		}
 	}
+	f.warnings = append(f.warnings, notes...)
+	return strings.Join(notes, "; ")
 }
 
 // without returns the names that are not among the others.
@@ -192,13 +227,16 @@ func without(names, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
 }
 
-// checkPublication takes nil for a publication that does not exist.
-func (f *findings) checkPublication(name string, p *publication, tables []*table) {
+func (f *findings) checkPublication(tables []*table) {
+	name, p := f.publicationName, f.publication
 	var missing, quoted []string
 	needsRoot := false
 	for _, t := range tables {
 		needsRoot = needsRoot || t.Kind == "p"
-		if !t.Published && !t.PartsPublished {
+		if !t.Published && t.Member && t.Partition && p.ViaRoot {
+			f.add("", "%s is a partition, whose changes publication %s sends under the name of the table above it. Name that table in the mapping.", t, name)
+		}
+		if !t.Published && !t.Member {
 			// Without ONLY, the tables that inherit from it would be published unchecked.
 			missing, quoted = append(missing, t.String()), append(quoted, "ONLY "+t.quoted())
 		}
@@ -207,8 +245,11 @@ func (f *findings) checkPublication(name string, p *publication, tables []*table
 		f.problems, f.publishing = append(f.problems, fmt.Sprintf(format, args...)), append(f.publishing, sql)
 	}
 	if p == nil {
-		publish("CREATE PUBLICATION "+identifier(name)+" FOR TABLE "+strings.Join(quoted, ", ")+" WITH (publish_via_partition_root = true);",
-			"There is no publication %s.", name)
+		options := "publish_via_partition_root = true"
+		if f.wantsStored {
+			options += ", " + publishStored
+		}
+		publish("CREATE PUBLICATION "+identifier(name)+" FOR TABLE "+strings.Join(quoted, ", ")+" WITH ("+options+");", "There is no publication %s.", name)
 		return
 	}
 	alter := "ALTER PUBLICATION " + identifier(name)

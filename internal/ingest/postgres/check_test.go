@@ -45,6 +45,9 @@ func TestChecks(t *testing.T) {
 			want: "FULL and a column list", broken: true},
 		{name: "a row filter beyond the key", setup: plainTable + "create publication p for table t where (state <> 'x')", want: "reads state, which is not in its key", broken: true},
 		{name: "no updates", setup: plainTable + "create publication p for table t with (publish = 'insert')", want: "leaves out inserts or updates"},
+		{name: "only a partition", setup: partitioned + "create publication p for table t0", want: "Publication p lacks public.t", repairs: true},
+		{name: "a partition itself", setup: "create table u (id int primary key, state text) partition by range (id); create table t partition of u default;" +
+			"create publication p for table u with (publish_via_partition_root)", want: "Name that table"},
 		{name: "unlogged", setup: "create unlogged table t (id int primary key, state text)", want: "is unlogged"},
 		{name: "a view", setup: "create table u (id int, state text); create view t as select * from u", want: "is a view"},
 	} {

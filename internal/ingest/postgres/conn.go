@@ -24,6 +24,7 @@ const (
 	codeUndefined   = "42704"
 	codeBadSetting  = "22023"
 	codeInUse       = "55006"
+	codeProtocol    = "08P01"
 )
 
 // codeOf returns the code of an error of the server, or "".
@@ -46,6 +47,7 @@ func (s *reader) connect(ctx context.Context, replication bool) (*pgconn.PgConn,
 		c.RuntimeParams["replication"] = "database"
 		c.RuntimeParams["idle_session_timeout"] = "0" // it waits while a dry run reads the rows
 	}
+	c.DialFunc = s.lines.dialer(c.DialFunc)
 	conn, err := pgconn.ConnectConfig(ctx, c)
 	code := codeOf(err)
 	if err != nil { // pgx gives each attempt a line
@@ -59,19 +61,43 @@ func (s *reader) connect(ctx context.Context, replication bool) (*pgconn.PgConn,
 	case code == codeUndefined || code == codeBadSetting:
 		// The server's message quotes the parameter, which may be the tail of a password.
 		return nil, fatal{fmt.Errorf("the server refuses a parameter of the connection string in %s, or is older than PostgreSQL 15: its log names the parameter", s.URLEnv)}
+	case code == codeProtocol && strings.Contains(err.Error(), "unsupported startup parameter"):
+		// Its message quotes the parameter too.
+		if err = fmt.Errorf("%s leads to a pooler, such as PgBouncer, which refuses the settings of the session: %s", s.URLEnv, avoidPooler); !s.connected {
+			return nil, fatal{err}
+		}
+		return nil, err
 	case !s.connected && (code == codeNoLogin || code == codeBadPassword || code == codeNoDatabase || code == codeNoRight):
 		return nil, fatal{fmt.Errorf("%w: correct %s", err, s.URLEnv)}
 	case err != nil:
 		return nil, err
 	}
-	// Such a database may hold any bytes, and would refuse to send them as UTF-8.
-	if conn.ParameterStatus("server_encoding") == "SQL_ASCII" {
-		if err := conn.Exec(ctx, "set client_encoding = 'SQL_ASCII'").Close(); err != nil {
-			hangUp(conn)
-			return nil, err
-		}
+	if err := s.prepareSession(ctx, conn); err != nil {
+		hangUp(conn)
+		return nil, fmt.Errorf("prepare the session: %w", err)
 	}
 	return conn, nil
+}
+
+// prepareSession makes the settings that depend on the server, and has the connection watched.
+func (s *reader) prepareSession(ctx context.Context, conn *pgconn.PgConn) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	// Servers before 17 lack transaction_timeout, and would refuse it at the login. A pooler, which has process ids of its own, could pass
+	// the setting on to the application.
+	sql := fmt.Sprintf("select set_config('transaction_timeout', '0', false) where current_setting('transaction_timeout', true) <> '0' and pg_backend_pid() = %d;", conn.PID())
+	// Such a database may hold any bytes, and would refuse to send them as UTF-8.
+	if conn.ParameterStatus("server_encoding") == "SQL_ASCII" {
+		sql += "set client_encoding = 'SQL_ASCII';"
+	}
+	results, err := conn.Exec(ctx, sql+backendSQL).ReadAll()
+	if err != nil {
+		return err
+	}
+	for _, row := range results[len(results)-1].Rows {
+		s.lines.add(conn, backend{pid: string(row[0]), began: string(row[1])})
+	}
+	return nil
 }
 
 // hangUp closes a connection, and lets it cancel a command that still runs.

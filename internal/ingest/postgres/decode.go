@@ -23,6 +23,7 @@ type decoder struct {
 	relations map[uint32]*relation
 	// bases has the base types of domains.
 	bases map[uint32]uint32
+	fit   *fit
 
 	// open is set within a transaction, and the rest is about that.
 	open    bool
@@ -45,7 +46,7 @@ type relation struct {
 }
 
 func newDecoder(s *session, sp span) *decoder {
-	return &decoder{session: s, span: sp, relations: map[uint32]*relation{}, bases: map[uint32]uint32{}, truncated: map[*table]source.Position{}}
+	return &decoder{session: s, span: sp, fit: newFit(s), relations: map[uint32]*relation{}, bases: map[uint32]uint32{}, truncated: map[*table]source.Position{}}
 }
 
 func (d *decoder) decode(ctx context.Context, message pglogrepl.Message) error {
@@ -199,6 +200,7 @@ func (d *decoder) put(ctx context.Context, r *relation, kind source.Kind, change
 	d.text = text
 	return ofSink(ctx, d.sink.Put(ctx, source.Record{
 		JSON: string(text), Kind: kind, Key: r.table.Key, Place: d.placeOf(r, change), Position: d.position(r.stream, d.commit.lsn, change), Time: d.commit.time,
+		Incomplete: d.fit.lacks(r.table, kind),
 	}))
 }
 

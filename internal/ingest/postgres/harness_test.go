@@ -75,6 +75,8 @@ type fixture struct {
 	name, url string
 	config    Config
 	readOnly  bool
+	needs     []source.Need
+	silence   time.Duration
 }
 
 var databases atomic.Int32
@@ -150,6 +152,8 @@ type run struct {
 	done   chan struct{}
 	err    error
 	status atomic.Pointer[source.Status]
+	// outage is the reason of the first one.
+	outage atomic.Pointer[string]
 }
 
 func (r *run) stop() {
@@ -171,10 +175,10 @@ func (r *run) ended() bool {
 func (f *fixture) start() *run {
 	f.Helper()
 	url := f.url
-	src, err := New(f.config, source.Options{Name: f.name, ReadOnly: f.readOnly, Getenv: func(string) string { return url },
+	src, err := New(f.config, source.Options{Name: f.name, ReadOnly: f.readOnly, Needs: f.needs, Getenv: func(string) string { return url },
 		Log: slog.New(slog.NewTextHandler(f.spex, nil))})
 	must(f.T, err)
-	src.(*reader).tuning = tuning{poll: 20 * time.Millisecond, recheck: 500 * time.Millisecond, pages: 2, warnAt: 8 << 20}
+	src.(*reader).tuning = tuning{poll: 20 * time.Millisecond, recheck: 500 * time.Millisecond, silence: cmp.Or(f.silence, time.Minute), pages: 2, warnAt: 8 << 20}
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &run{cancel: cancel, done: make(chan struct{})}
 	go func() {
@@ -259,7 +263,12 @@ type sink struct {
 	run *run
 }
 
-func (s sink) Report(status source.Status) { s.run.status.Store(&status) }
+func (s sink) Report(status source.Status) {
+	if s.run.status.Store(&status); status.Err != nil {
+		s.run.outage.CompareAndSwap(nil, new(status.Err.Error()))
+	}
+}
+
 func (s sink) Mark(stored func())          { stored() }
 func (s sink) Flush(context.Context) error { return nil }
 

@@ -1,10 +1,12 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +24,8 @@ type tuning struct {
 	recheck time.Duration
 	// save is the time until the progress of a snapshot is first saved. It doubles five times.
 	save time.Duration
+	// silence is how long a connection may carry nothing while the server has no work for it.
+	silence time.Duration
 	// pages is how many pages of a table one query reads.
 	pages uint32
 	// warnAt is the size of the kept WAL, in bytes, at which the warnings begin.
@@ -33,7 +37,11 @@ type reader struct {
 	Config
 	source.Options
 	tuning
-	url *pgconn.Config
+	url   *pgconn.Config
+	lines lines
+	// warned has the warnings of the checks that are in the log, and unread is that of the last setup.
+	warned sync.Map
+	unread atomic.Value
 
 	// connected is set once the database has passed the checks. From then on a refused login is an outage.
 	connected bool
@@ -63,7 +71,7 @@ func newReader(c Config, name string, getenv func(string) string) (*reader, erro
 	if err != nil {
 		return nil, err
 	}
-	return &reader{Config: c, url: url, tuning: tuning{poll: time.Second, recheck: time.Minute, save: time.Second, pages: 64, warnAt: 1 << 30}}, nil
+	return &reader{Config: c, url: url, tuning: tuning{poll: time.Second, recheck: time.Minute, save: time.Second, silence: answerTime, pages: 64, warnAt: 1 << 30}}, nil
 }
 
 // Resync implements source.Resyncer.
@@ -76,6 +84,7 @@ func (s *reader) Read(ctx context.Context, sink source.Sink) error {
 			s.Log.Warn("the replication slot stays, and keeps WAL on the database's disk until the next start; to stop for good, run 'spex ingest drop-slot'", "slot", s.Slot)
 		}
 	}()
+	var last error
 	for failures := 0; ; failures++ {
 		began := time.Now()
 		err := s.attempt(ctx, sink)
@@ -85,7 +94,10 @@ func (s *reader) Read(ctx context.Context, sink source.Sink) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if codeOf(err) == codeInUse { // by a copy whose end the server has not noticed yet
+		if _, ok := errors.AsType[unmet](err); ok && last != nil && last.Error() != err.Error() {
+			s.Log.Warn(err.Error()) // the sink logs only the beginning of an outage
+		}
+		if last = err; codeOf(err) == codeInUse { // by a copy whose end the server has not noticed yet
 			s.report(sink, source.Status{Standby: true})
 		} else {
 			s.report(sink, source.Status{Err: err})
@@ -101,6 +113,7 @@ func (s *reader) Read(ctx context.Context, sink source.Sink) error {
 
 func (s *reader) report(sink source.Sink, status source.Status) {
 	status.Gaps = int(s.gaps.Load())
+	status.Unread, _ = s.unread.Load().(string)
 	sink.Report(status)
 }
 
@@ -169,11 +182,9 @@ func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) error {
 }
 
 func (s *reader) warnAtStart(found *setup) {
-	for _, text := range found.warnings {
-		s.Log.Warn(text)
-	}
 	if found.KeepSize < 0 && !s.ReadOnly {
+		fix := cmp.Or(found.howToSet("max_slot_wal_keep_size", "10240"), "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; SELECT pg_reload_conf();")
 		s.Log.Warn("while Spex or this program is down, the replication slot keeps WAL without a limit, and may fill the database's disk",
-			slog.String("slot", s.Slot), slog.String("fix", "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB'; SELECT pg_reload_conf();"))
+			slog.String("slot", s.Slot), slog.String("fix", fix))
 	}
 }

@@ -143,6 +143,9 @@ func (f *follower) take(ctx context.Context, data []byte) error {
 			f.reached(f.until)
 			return nil
 		}
+		if err := f.fit.inspect(ctx, message); err != nil {
+			return err
+		}
 		if err := f.decode(ctx, message); err != nil {
 			return err
 		}

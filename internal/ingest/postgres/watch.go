@@ -25,6 +25,9 @@ func (s *session) watch(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if err := s.lines.check(ctx, s.db, s.silence); err != nil {
+			return err
+		}
 		if len(slots) > 0 && slots[0].Lost && s.reading.Load() && !s.ReadOnly {
 			return fmt.Errorf("the server has given up slot %s", slots[0].Name)
 		}

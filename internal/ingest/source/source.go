@@ -98,6 +98,8 @@ type Record struct {
 	EventID string
 	// Time is when the event happened, or zero if the source does not know.
 	Time time.Time
+	// Incomplete says what the record lacks of the Needs. It is mapped as it is, and counted as not checked.
+	Incomplete string
 }
 
 // Kind says how the steps of a record are judged.
@@ -143,6 +145,8 @@ type Status struct {
 	// Err says why the source cannot be read at present. The pipeline logs when an outage
 	// begins and ends. It must hold no secret.
 	Err error
+	// Unread says what the source leaves out although it works, and how to mend that.
+	Unread string
 	// Standby is set while another copy does the work. That is healthy.
 	Standby bool
 	// Lag is how much the source has that is not confirmed, in LagUnit.
