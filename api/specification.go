@@ -131,25 +131,25 @@ func Applied(catalog *fsm.Catalog, before fsm.SpecView, namespace string, s *typ
 		resp.TakenOver = uint32(len(i.GetTakenOver()))
 	}
 	if before.Key.Version != 0 {
-		resp.Added, resp.AddedCount = missing(s.GetTransitions(), before.Definition.GetTransitions())
-		resp.Removed, resp.RemovedCount = missing(before.Definition.GetTransitions(), s.GetTransitions())
+		resp.Added, resp.AddedCount = missing(s, before.Definition)
+		resp.Removed, resp.RemovedCount = missing(before.Definition, s)
 	}
 	addRemarks(resp, before.Definition, s)
 	return resp
 }
 
-// missing returns the first transitions that are in list but not in others, at most
-// MaxListedTransitions. n is the number of all such transitions.
-func missing(list, others []*typesv1.Transition) (some []*typesv1.Transition, n uint32) {
-	have := make(map[model.Transition]bool, len(others))
-	for _, t := range ModelTransitions(others) {
+// missing returns the first transitions that s has and other lacks, at most MaxListedTransitions. n is the number of all such
+// transitions. It counts the loops of stays without listing them: the changes name their actions.
+func missing(s, other *typesv1.Specification) (some []*typesv1.Transition, n uint32) {
+	have, places := make(map[model.Transition]bool, len(other.GetTransitions())), spec.NewMap(s)
+	for _, t := range ModelTransitions(other.GetTransitions()) {
 		have[t] = true
 	}
-	for _, t := range list {
+	for _, t := range s.GetTransitions() {
 		if have[ModelTransitions([]*typesv1.Transition{t})[0]] {
 			continue
 		}
-		if n++; n <= MaxListedTransitions {
+		if n++; len(some) < MaxListedTransitions && !places.Stays(t.GetFrom(), t.GetAction()) {
 			some = append(some, t)
 		}
 	}

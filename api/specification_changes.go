@@ -51,11 +51,15 @@ func changes(old, now map[string]string) (lines []string) {
 	return lines
 }
 
-// settingsInWords describes each rule, field and timeout of a specification in one line, under its name.
+// settingsInWords describes each rule, field, timeout and action that keeps the state of a specification in one line, under its name.
 func settingsInWords(s *spec.Specification) map[string]string {
 	out := map[string]string{}
 	for _, r := range s.Rules {
 		out[fmt.Sprintf("rule %q", r.Name)] = ruleInWords(r)
+	}
+	addStays(out, "", s.Stays)
+	for _, p := range s.Parts {
+		addStays(out, fmt.Sprintf(" of part %q", p.Name), p.Stays)
 	}
 	for name, t := range s.Data {
 		out[fmt.Sprintf("field %q", name)] = strings.ToLower(strings.TrimPrefix(t.String(), "DATA_TYPE_"))
@@ -75,6 +79,20 @@ func settingsInWords(s *spec.Specification) map[string]string {
 		out["on_error.rule"] = "accept"
 	}
 	return out
+}
+
+// addStays adds the actions of the stays of one system to the result of settingsInWords.
+func addStays(out map[string]string, of string, stays []spec.Stay) {
+	states := map[string][]string{}
+	for _, stay := range stays {
+		for _, action := range stay.Actions {
+			states[action] = append(states[action], stay.States...)
+		}
+	}
+	for action, in := range states {
+		slices.Sort(in)
+		out[fmt.Sprintf("action %q%s", action, of)] = "keeps the state in " + cmp.Or(strings.Join(in, ", "), "any state")
+	}
 }
 
 func ruleInWords(r spec.Rule) string {

@@ -24,8 +24,10 @@ func TestNewFieldsNeedTheirFeatureLevel(t *testing.T) {
 		{&typesv1.Specification{Parts: []*typesv1.SpecificationPart{{Name: "p"}}}, 3},
 		{&typesv1.Specification{CauseTimeout: durationpb.New(time.Minute)}, 3},
 		{&typesv1.Specification{CauseTimeout: durationpb.New(time.Minute), FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}, 3},
+		{&typesv1.Specification{Stays: []*typesv1.Stay{{}}}, 9},
+		{&typesv1.Specification{Parts: []*typesv1.SpecificationPart{{Stays: []*typesv1.Stay{{}}}}}, 9},
 	} {
-		for level := range uint32(5) {
+		for level := range uint32(10) {
 			err := CheckFeatures(fsm.Cluster{FeatureLevel: level}, tt.spec)
 			if refused := fsm.ReasonOf(err) == typesv1.Reason_REASON_FEATURE_LEVEL; refused != (level < tt.since) || !refused && err != nil {
 				t.Errorf("%v at level %d: %v", tt.spec, level, err)

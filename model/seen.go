@@ -5,13 +5,15 @@ import (
 
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/explain"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
 // Coverage reports how much of a specification has happened.
 type Coverage struct {
 	// Seen and Total count transitions of the specification. They do not count transitions that it
-	// can never take, nor internal steps that change nothing.
+	// can never take, nor internal steps that change nothing. With `model: specification`, all loops of
+	// an action that keeps the state count as the first of them.
 	Seen, Total int
 	// Missing are the transitions that were not seen, in the order of the specification.
 	Missing []Transition
@@ -39,6 +41,9 @@ func Seen(s *spec.Specification, happened []Transition) Coverage {
 	for _, t := range happened {
 		delete(missing, t)
 	}
+	if s.FirstModel == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION {
+		counted = oneForEachStay(s, counted, missing)
+	}
 	c := Coverage{Total: len(counted)}
 	for _, t := range counted {
 		if missing[t] {
@@ -47,6 +52,26 @@ func Seen(s *spec.Specification, happened []Transition) Coverage {
 	}
 	c.Seen = c.Total - len(c.Missing)
 	return c
+}
+
+// oneForEachStay keeps the first loop of each action that keeps the state. That stays missing only if all of them are.
+func oneForEachStay(s *spec.Specification, counted []Transition, missing map[Transition]bool) []Transition {
+	moves := s.Moves()
+	if len(moves) == len(s.Transitions) {
+		return counted
+	}
+	moves, first := Union(moves), map[string]Transition{}
+	return slices.DeleteFunc(counted, func(t Transition) bool {
+		if _, found := slices.BinarySearchFunc(moves, t, Compare); found {
+			return false
+		}
+		kept, again := first[t.Action]
+		if !again {
+			first[t.Action], kept = t, t
+		}
+		missing[kept] = missing[kept] && missing[t]
+		return again
+	})
 }
 
 // countable returns the specification's transitions that can be seen, in its order.

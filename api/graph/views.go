@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/conformance"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // Bounds of the main routes.
@@ -124,6 +125,20 @@ func ways(all, picked []*move) []*move {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(m *move) bool { return !out[m] })
+}
+
+// WithoutUnusedStays leaves out of a model those loops of stays that never happened. The same loop at every state would hide the rest.
+func WithoutUnusedStays(model *spexv1.GetModelResponse, def *typesv1.Specification) *spexv1.GetModelResponse {
+	if len(model.GetActivity()) != len(model.GetTransitions()) {
+		return model
+	}
+	out, places := &spexv1.GetModelResponse{Info: model.GetInfo()}, spec.NewMap(def)
+	for i, t := range model.GetTransitions() {
+		if a := model.GetActivity()[i]; a.GetCount() > 0 || t.GetFrom() != t.GetTo() || !places.Stays(t.GetFrom(), t.GetAction()) {
+			out.Transitions, out.Activity = append(out.Transitions, t), append(out.Activity, a)
+		}
+	}
+	return out
 }
 
 // Way returns the steps of an instance in the form of a model and its deviations.

@@ -53,10 +53,10 @@ func chart(s *spec.Specification, steps []model.Transition) draw.Chart {
 		from, to int
 		mark     draw.Mark
 	}
-	lines := map[line]int{}
+	lines, places := map[line]int{}, spec.NewMap(s.Proto())
 	add := func(t model.Transition, mark draw.Mark) {
 		l := line{state(t.From), state(t.To), mark}
-		c.States[l.from].Final = false
+		c.States[l.from].Final = c.States[l.from].Final && t.From == t.To && places.Stays(t.From, t.Action)
 		at, known := lines[l]
 		if !known {
 			at = len(c.Moves)

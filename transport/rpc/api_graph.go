@@ -32,6 +32,9 @@ func (s *apiServer) GetGraph(ctx context.Context, req *spexv1.GetGraphRequest) (
 	if err != nil {
 		return nil, err
 	}
+	if def, _, err := s.backend.GetSpecification(ctx, req.Namespace, req.Spec, model.GetInfo().GetSpecVersion()); err == nil { // a deleted one has a graph too
+		model = graph.WithoutUnusedStays(model, def)
+	}
 	return s.draw(ctx, req, model, deviations.GetDeviations())
 }
 

@@ -159,7 +159,9 @@ func (s *Summary) Draw(ctx context.Context, w io.Writer) error {
 	ownNames := r.learned && !r.discovered && slices.ContainsFunc(slices.Collect(maps.Keys(counts)), func(t model.Transition) bool { return !r.table.HasState(t.To) })
 	if counts[model.Init(r.initial)] += 0; !ownNames {
 		for _, t := range r.def.GetTransitions() {
-			counts[transitionOf(t)] += 0
+			if !r.table.Idles(transitionOf(t)) { // the same loop at every state would hide the rest
+				counts[transitionOf(t)] += 0
+			}
 		}
 	}
 	shown := &spexv1.GetModelResponse{}

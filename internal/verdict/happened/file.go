@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // unknown begins a file that has a reason in the place of transitions.
@@ -73,5 +74,20 @@ func Read(modelPath string, s *typesv1.Specification, own []model.Transition) (l
 	if err != nil {
 		return nil, false, err
 	}
-	return model.Union(append(f.Transitions, added...)), false, nil
+	return model.Union(f.Transitions, added, staysLike(s, f.Transitions)), false, nil
+}
+
+// staysLike returns the loops of the stays whose actions have happened in one of their states, for all states that instances reached.
+func staysLike(s *typesv1.Specification, happened []model.Transition) (loops []model.Transition) {
+	places, reached, stayed := spec.NewMap(s), map[string]bool{}, map[string]bool{}
+	for _, t := range happened {
+		reached[t.To] = true
+		stayed[t.Action] = stayed[t.Action] || t.From == t.To && places.Stays(t.From, t.Action)
+	}
+	for _, t := range s.GetTransitions() {
+		if reached[t.GetFrom()] && stayed[t.GetAction()] && places.Stays(t.GetFrom(), t.GetAction()) {
+			loops = append(loops, transition(t))
+		}
+	}
+	return loops
 }

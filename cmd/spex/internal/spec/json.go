@@ -66,7 +66,7 @@ type specAppliedJSON struct {
 	FirstModel      string                `json:"first_model"`      // `specification` or `learned`; `unspecified` from an old server
 	Restored        bool                  `json:"restored"`         // an earlier, identical version is in use again, with its model
 	PreviousVersion uint64                `json:"previous_version"` // the version that new instances got before, or 0
-	Added           []view.TransitionJSON `json:"added"`            // transitions that the previous version lacked, up to 100
+	Added           []view.TransitionJSON `json:"added"`            // transitions that the previous version lacked, up to 100; the loops of lines with `in` are only counted
 	Removed         []view.TransitionJSON `json:"removed"`          // transitions that only it had, up to 100
 	AddedCount      uint32                `json:"added_count"`      // the number of all added ones
 	RemovedCount    uint32                `json:"removed_count"`    // the number of all removed ones
@@ -78,7 +78,7 @@ type specAppliedJSON struct {
 	AcceptancesDroppedCount uint32                `json:"acceptances_dropped_count"` // the number of all dropped ones
 
 	Warnings []string `json:"warnings,omitempty"` // the warnings of `spec lint`, human-readable; absent without any
-	Changes  []string `json:"changes,omitempty"`  // the rules, fields and timeouts that differ from the previous version, human-readable; absent without any
+	Changes  []string `json:"changes,omitempty"`  // the rules, fields, timeouts and lines with `in` that differ from the previous version, human-readable; absent without any
 
 	OtherRetention uint64 `json:"other_retention,omitempty"` // the instances of versions that prune in another way, until `spec migrate`; absent without any
 }
@@ -89,7 +89,7 @@ type specJSON struct {
 	Version           uint64                `json:"version"`                    // 0 if it was not applied
 	InitialState      string                `json:"initial_state"`              // where instances begin; empty only without transitions
 	States            []string              `json:"states"`                     // in the order of their declaration
-	TerminalStates    []string              `json:"terminal_states"`            // those without outgoing transitions
+	TerminalStates    []string              `json:"terminal_states"`            // those without outgoing transitions, other than those of lines with `in`
 	Transitions       []view.TransitionJSON `json:"transitions"`                // in the order of their declaration
 	TransitionTimeout *string               `json:"transition_timeout"`         // a duration; null means never
 	TimeoutInTerminal bool                  `json:"timeout_in_terminal_states"` // instances time out in terminal states too
@@ -102,14 +102,26 @@ type specJSON struct {
 	CauseTimeout      *string               `json:"cause_timeout,omitempty"`    // a duration; absent for the default
 	Parts             []partJSON            `json:"parts,omitempty"`            // only for a specification in parts
 	Description       string                `json:"description,omitempty"`      // absent without one
+	Stays             []stayJSON            `json:"stays,omitempty"`            // the lines with `in`, whose loops are among the transitions; absent without any
 	specRulesJSON
 }
 
 // partJSON is one of the parts of a specification, which run concurrently.
 type partJSON struct {
-	Name         string                `json:"name"`          // the name of the part
-	InitialState string                `json:"initial_state"` // where it begins
-	Transitions  []view.TransitionJSON `json:"transitions"`   // its transitions
+	Name         string                `json:"name"`            // the name of the part
+	InitialState string                `json:"initial_state"`   // where it begins
+	Transitions  []view.TransitionJSON `json:"transitions"`     // its transitions
+	Stays        []stayJSON            `json:"stays,omitempty"` // its lines with `in`; absent without any
+}
+
+// stayJSON has actions that keep the state.
+type stayJSON struct {
+	Actions []string `json:"actions"` // at least one
+	States  []string `json:"states"`  // empty for any
+}
+
+func stayToJSON(s *typesv1.Stay) stayJSON {
+	return stayJSON{Actions: s.GetActions(), States: append([]string{}, s.GetStates()...)}
 }
 
 // prunableJSON selects the states in which instances may be pruned: states is
@@ -217,12 +229,14 @@ func specToJSON(s *spec.Specification, version uint64) specJSON {
 			Rule:                     action(cmp.Or(s.RulePolicy, typesv1.ErrorAction_ERROR_ACTION_REJECT)),
 		},
 		Description:   s.Description,
+		Stays:         cli.MapSlice(m.GetStays(), stayToJSON),
 		specRulesJSON: specRulesToJSON(m),
 		HistoryLimit:  s.HistoryLimit,
 		Model:         view.EnumName(s.FirstModel.String(), "FIRST_MODEL_"),
 		CauseTimeout:  durationJSON(m.GetCauseTimeout().AsDuration()),
 		Parts: cli.MapSlice(m.GetParts(), func(p *typesv1.SpecificationPart) partJSON {
-			return partJSON{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: cli.MapSlice(p.GetTransitions(), view.TransitionToJSON)}
+			return partJSON{Name: p.GetName(), InitialState: p.GetInitialState(), Transitions: cli.MapSlice(p.GetTransitions(), view.TransitionToJSON),
+				Stays: cli.MapSlice(p.GetStays(), stayToJSON)}
 		}),
 	}
 }

@@ -1,0 +1,5 @@
+name: parcel
+model: specification
+transitions:
+  - [packed, send, sent]
+  - [sent, deliver, delivered]
