@@ -32,6 +32,8 @@ type Discovery struct {
 	found map[string]int64
 	// first has the actions and states of the records that adopt instances. Spex judges these too.
 	first map[spec.Transition]bool
+	// stays has the actions of rows, which keep the state, with the states in which they were seen.
+	stays map[string]map[string]int64
 	// Steps counts all steps. Untracked ones were past MaxDiscovered. Missed ones named another state to come
 	// from than their instance was in, which no specification allows.
 	Steps, Untracked, Missed int64
@@ -48,19 +50,28 @@ func NewDiscovery(name string) *Discovery {
 	return &Discovery{
 		name: name, seed: maphash.MakeSeed(), instances: map[uint64]tracked{}, events: map[uint64]struct{}{},
 		counts: map[spec.Transition]int64{}, found: map[string]int64{}, first: map[spec.Transition]bool{},
+		stays: map[string]map[string]int64{},
 	}
 }
 
 // Look takes a step; see Options.Look.
 func (d *Discovery) Look(at source.Place, step *spexv1.TransitionRequest) error {
-	if step.Spec != d.name {
+	if step.Spec != d.name || isAside(step) {
 		return nil
 	}
 	d.Steps++
+	for _, earlier := range step.Past.GetSteps() {
+		if earlier.Once != 0 {
+			d.noteStay(earlier.Action, tracked{}, false)
+		}
+	}
 	key := maphash.String(d.seed, step.Id)
 	in, known := d.instances[key]
 	switch {
 	case d.repeats(step, in, known), known && step.Snapshot:
+		return nil
+	case step.Once != nil:
+		d.noteStay(step.Action, in, known)
 		return nil
 	case step.Forget:
 		delete(d.instances, key)
@@ -123,6 +134,16 @@ func (d *Discovery) note(step *spexv1.TransitionRequest, t spec.Transition) {
 	}
 }
 
+// noteStay takes the step of a row. The state of its instance need not be known.
+func (d *Discovery) noteStay(action string, in tracked, known bool) {
+	if d.stays[action] == nil {
+		d.stays[strings.Clone(action)] = map[string]int64{}
+	}
+	if known {
+		d.stays[action][in.state.Value()]++
+	}
+}
+
 // Result returns the specification, and its YAML with a comment on each transition.
 func (d *Discovery) Result() (*spec.Specification, []byte, error) {
 	if len(d.counts)+len(d.found) == 0 {
@@ -131,13 +152,16 @@ func (d *Discovery) Result() (*spec.Specification, []byte, error) {
 	s := &spec.Specification{Name: d.name, FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}
 	comments := d.transitions(s)
 	s.Transitions = inOrderOfReach(s.InitialState, slices.Collect(maps.Keys(comments)))
+	for _, action := range slices.Sorted(maps.Keys(d.stays)) {
+		s.Stays = append(s.Stays, spec.Stay{Actions: []string{action}, States: slices.Sorted(maps.Keys(d.stays[action]))})
+	}
 	s.Normalize()
 	plain, err := s.YAML()
 	if err != nil {
 		return nil, nil, err
 	}
 	text := fmt.Appendf(nil, "# Discovered in %d steps. Remove what must not happen, and add what is allowed but was not seen.\n", d.Steps)
-	next := s.Transitions
+	next := s.Moves()
 	for line := range bytes.Lines(plain) {
 		if len(next) > 0 && bytes.HasPrefix(line, []byte("  - {")) {
 			line, next = fmt.Appendf(nil, "%s  # %s\n", line[:len(line)-1], comments[next[0]]), next[1:]

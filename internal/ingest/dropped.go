@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/ingest/mapping"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -17,6 +18,7 @@ const (
 	noteMaybeErased   = "steps are dropped that may be of erased instances: Spex keeps no identifiers of these, and cannot tell for sure"
 	noteMaybeRepeated = "steps that count once are dropped, since Spex cannot tell whether their rows have counted before, and their totals become unknown: " +
 		"set REPLICA IDENTITY FULL on their table"
+	noteNotAdopted   = "steps of child rows are not judged, since their instances are not adopted yet: they count in the totals once those are"
 	noteOtherMapping = "the mapping has changed since records were read: they count as they were mapped then. To judge those of a file or topic anew, use --read-again"
 	noteKept         = "instances are not judged anew, since they have steps from programs, from other mappings, or from before the start of this input"
 	noteWentBack     = "gap: Spex was restored or recovered, and lacks what was read since its backup, unless this input has it all. " +
@@ -39,6 +41,9 @@ func (p *Pipeline) noteDropped(it *item, r *spexv1.StepResponse) {
 		if it.step.Adopt {
 			p.counts.Unplaced++
 			p.sayOnce(noteUnplaced, "first", it.place.String())
+		} else if once := it.step.Once; once != nil && !once.Ends && p.Mapping.Unknown == mapping.Adopt {
+			p.counts.Unplaced++
+			p.sayOnce(noteNotAdopted, "first", it.place.String())
 		}
 	case client.EffectMaybeErased:
 		p.sayOnce(noteMaybeErased, "place", it.place.String())

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/spexio/spex/internal/ingest/join"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
@@ -64,8 +65,10 @@ type Pipeline struct {
 	progress *progress
 	mark     *watermark
 	source   source.Source
-	queue    *queue
-	specs    specs
+	// joiner is nil unless the mapping needs one.
+	joiner *join.Joiner
+	queue  *queue
+	specs  specs
 	// destination is known before the source begins to read.
 	destination destination
 	readings    readings
@@ -130,6 +133,7 @@ func New(o Options) (*Pipeline, error) {
 	if o.Memos != nil {
 		options.Memory = memory{p}
 	}
+	p.joiner = join.New(o.Mapping, output{p}, o.Log)
 	var err error
 	p.source, err = o.Mapping.Open(options)
 	return p, err
@@ -191,7 +195,12 @@ func (p *Pipeline) run(ctx context.Context) error {
 		mark.begin(reading)
 		marking.Go(func() { mark.keep(reading) })
 	}
-	err := p.source.Read(reading, sink{p})
+	var into source.Sink = sink{p}
+	if p.joiner != nil {
+		into = joinedSink{sink{p}, p.joiner}
+		defer p.joiner.Close()
+	}
+	err := p.source.Read(reading, into)
 	whole := err == nil && reading.Err() == nil
 	if err != nil {
 		if reading.Err() != nil && errors.Is(err, reading.Err()) {
@@ -233,33 +242,50 @@ type sink struct{ *Pipeline }
 
 // Put implements source.Sink.
 func (p sink) Put(ctx context.Context, r source.Record) error {
+	return p.take(ctx, &r, func(m *mapping.Mapper) ([]*spexv1.TransitionRequest, error) { return m.Map(&r) })
+}
+
+// awaitRoom returns when steps may be queued.
+func (p *Pipeline) awaitRoom(ctx context.Context) error {
 	if err := p.mark.tellGaps(ctx); err != nil {
 		return err
 	}
-	if err := p.wait(ctx, p.queue.hasRoom); err != nil {
+	return p.wait(ctx, p.queue.hasRoom)
+}
+
+// take counts a record, and passes on the steps that stepsOf makes of it.
+func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*mapping.Mapper) ([]*spexv1.TransitionRequest, error)) error {
+	if err := p.awaitRoom(ctx); err != nil {
 		return err
 	}
 	p.specs.refresh(ctx)
 	p.mapMu.Lock()
 	defer p.mapMu.Unlock()
-	steps, err := p.mapper.Map(&r)
+	steps, err := stepsOf(p.mapper)
 	for _, warning := range p.mapper.TakeWarnings() {
-		p.Log.Warn(warning, "place", mapping.PlaceOf(&r))
+		p.Log.Warn(warning, "place", mapping.PlaceOf(r))
 	}
 	p.countRecord(len(steps), err)
-	p.readings.attach(steps, &r)
-	if ids := p.mapper.Missed(&r); len(ids) > 0 {
+	if ids := p.mapper.TakeMissed(); len(ids) > 0 {
 		p.skipped.add(r.Position, ids...)
 	}
 	if err != nil {
 		if hint := p.mapper.Hint(err); hint != "" {
 			err = fmt.Errorf("%w (%s)", err, hint)
 		}
-		return p.badRecord(mapping.PlaceOf(&r), err)
+		if err := p.badRecord(mapping.PlaceOf(r), err); err != nil {
+			return err
+		}
 	}
+	return p.pass(steps, r)
+}
+
+// pass queues the steps of a record, or shows them to Look.
+func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record) error {
+	p.readings.attach(steps, r)
 	if p.Look == nil {
 		p.progress.saw(steps)
-		p.queue.add(steps, &r)
+		p.queue.add(steps, r)
 		return nil
 	}
 	for _, step := range steps {
@@ -313,16 +339,20 @@ func (p *Pipeline) badRecord(at string, why error) error {
 	if p.Mapping.StopOnBadRecord {
 		return fmt.Errorf("%s: %w; stopped by on_bad_record: stop", at, why)
 	}
+	p.logBad(at, why)
+	return nil
+}
+
+func (p *Pipeline) logBad(at string, why error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.badLog.Allow() {
 		p.unlogged++
-		return nil
+		return
 	}
 	args := []any{"place", at, "error", why}
 	if p.unlogged > 0 {
 		args, p.unlogged = append(args, "not_logged_before", p.unlogged), 0
 	}
 	p.Log.Warn("skipped a bad record", args...)
-	return nil
 }

@@ -75,7 +75,7 @@ func (q *queue) add(steps []*spexv1.TransitionRequest, r *source.Record) {
 			q.work[i].Set()
 		}
 		q.added.steps++
-		q.added.bytes += int64(len(r.JSON))
+		q.added.bytes += int64(len(r.JSON) + step.Past.SizeVT())
 	}
 }
 

@@ -126,6 +126,9 @@ func (p *Pipeline) countResults(batch []item, results []*spexv1.TransitionResult
 			if r.Duplicate && uuid.Validate(result.RequestId) != nil {
 				effect = client.EffectAlreadyRead
 			}
+			if step := batch[i].step; effect == client.EffectSkipped && isAside(step) {
+				effect = client.EffectUnchanged
+			}
 			if c.Effects[effect]++; effect < typesv1.Effect_EFFECT_UNCHANGED {
 				c.Conformance[r.Conformance]++
 			}
@@ -180,6 +183,7 @@ func (p *Pipeline) watch(ctx context.Context) {
 	var first time.Time
 	var last Counts
 	for logged := time.Now(); signal.Sleep(ctx, time.Second) == nil; {
+		p.skipUnlinked(time.Now())
 		c := p.Counts()
 		if first.IsZero() && c.Records > 0 {
 			first = time.Now()

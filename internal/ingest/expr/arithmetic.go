@@ -81,7 +81,10 @@ func (c *exactCall) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 		return order
 	}
 	switch {
+	case c.function == overloads.TypeConvertString && v[0] == types.NullValue && r.NoNullText:
+		return types.NewErr("the value is null")
 	case c.function == overloads.TypeConvertString:
+		r.NullText = r.NullText || v[0] == types.NullValue
 		if text, ok := decimalOf(v[0]); ok && !r.Floating {
 			return types.String(text)
 		}

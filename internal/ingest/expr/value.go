@@ -22,7 +22,9 @@ type Record struct {
 	Floating bool
 	// Remainder is set by a division of whole numbers that drops one, to a text such as "1999 / 100 gives 19".
 	Remainder string
-	decoded   any
+	// NoNullText makes string(null) a missing value. Otherwise it is "null", and sets NullText.
+	NoNullText, NullText bool
+	decoded              any
 }
 
 // itself is the name under which a call finds its Record. No expression can have it.

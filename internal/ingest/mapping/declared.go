@@ -61,10 +61,15 @@ func (p *Mapper) Declare(name string, def *typesv1.Specification) (misfits []str
 	d := declaredIn(def)
 	p.declared[name] = d
 	var steps []*Step
-	for _, s := range p.m.Steps {
+	for _, s := range p.m.allSteps() {
 		if s.Spec == name {
 			p.declare(s, d.types)
 			steps, misfits = append(steps, s), append(misfits, d.unknownNames(s)...)
+		}
+	}
+	for _, f := range p.m.Facts {
+		if f.Spec == name && f.Kind == Opening {
+			misfits = append(misfits, d.unknown(f.Place.String()+": opening", "action", f.Action, false)...)
 		}
 	}
 	if len(p.m.Specs()) == 1 { // else a deletion may be meant for another one

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
@@ -55,7 +56,9 @@ func (m *Mapping) StepOfGone(in *spexv1.Instance, gone source.Gone) *spexv1.Tran
 	var end *typesv1.Position
 	for _, at := range in.Positions {
 		i := slices.IndexFunc(gone.Before, func(p source.Position) bool { return m.SourceOf(p.Stream) == at.Source })
-		if i < 0 {
+		if i < 0 && strings.HasPrefix(at.Source, m.SourceOf("")) && strings.HasSuffix(at.Source, source.OfRows) {
+			continue
+		} else if i < 0 {
 			return nil
 		}
 		end = &typesv1.Position{Source: at.Source, Major: gone.Before[i].Offset, Minor: gone.Before[i].Index << 8, Global: true}
@@ -79,9 +82,15 @@ func (m *Mapping) StepOfGone(in *spexv1.Instance, gone source.Gone) *spexv1.Tran
 	return step
 }
 
-// Missed returns the instances that the record of the last call of Map shows to exist, but has no step for: because it
+// TakeMissed returns what missed has found for the last record.
+func (p *Mapper) TakeMissed() (ids []string) {
+	ids, p.lastMissed = p.lastMissed, nil
+	return ids
+}
+
+// missed returns the instances that the present record shows to exist, but has no step for: because it
 // is bad, or because it is a row after a gap and a when lacks a field. An id that a bad record lacks is "".
-func (p *Mapper) Missed(r *source.Record) (ids []string) {
+func (p *Mapper) missed(r *source.Record) (ids []string) {
 	switch {
 	case r.Kind == source.Delete || r.Kind == source.Snapshot: // nothing is swept after a snapshot
 		return nil
@@ -91,7 +100,7 @@ func (p *Mapper) Missed(r *source.Record) (ids []string) {
 		return nil
 	}
 	for _, s := range p.m.Steps {
-		if !p.reaches(s) {
+		if s.once || !p.reaches(s) {
 			continue
 		}
 		holds, err := true, error(nil)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -24,10 +25,11 @@ type Mapper struct {
 	// nested has the paths of several keys that the mapping names.
 	nested [][]string
 	// record, origin, steps and err belong to the present call of Map.
-	record expr.Record
-	origin origin
-	steps  []*spexv1.TransitionRequest
-	err    error
+	record     expr.Record
+	origin     origin
+	steps      []*spexv1.TransitionRequest
+	err        error
+	lastMissed []string
 	// stream is that of the last record, and source its name in a position.
 	stream, source string
 	usage
@@ -36,7 +38,8 @@ type Mapper struct {
 
 // NewMapper returns a Mapper that has seen no record.
 func (m *Mapping) NewMapper() *Mapper {
-	return &Mapper{m: m, reading: newReading(m.notation), nested: m.nestedPaths(), usage: usage{matched: make([]bool, len(m.Steps)), lacks: make([]error, len(m.Steps)), valued: map[*expression]bool{}}}
+	n := len(m.allSteps())
+	return &Mapper{m: m, reading: newReading(m.notation), nested: m.nestedPaths(), usage: usage{matched: make([]bool, n), lacks: make([]error, n), valued: map[*expression]bool{}}}
 }
 
 // SourceOf returns the name that a stream has in positions.
@@ -44,9 +47,21 @@ func (m *Mapping) SourceOf(stream string) string { return m.Name + "/" + stream 
 
 var before = jsonrecords.PathOf("before")
 
-// Map returns a step for each element of steps that matches the record. If one of them fails, the
-// record has no steps. The slice is valid until the next call; the steps share memory with the record.
+// Map is MapJoined for a mapping that follows no key.
 func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
+	return p.MapJoined(r, nil)
+}
+
+// MapJoined returns the steps of each element of steps that matches the record, without those with once. If one of them fails, the
+// record has no steps. But a step of a child table fails alone, and then there may be both steps and an error. The slice is valid
+// until the next call; the steps share memory with the record.
+func (p *Mapper) MapJoined(r *source.Record, find Lookup) ([]*spexv1.TransitionRequest, error) {
+	steps, err := p.stepsOf(r, find)
+	p.lastMissed = p.missed(r)
+	return steps, err
+}
+
+func (p *Mapper) stepsOf(r *source.Record, find Lookup) (_ []*spexv1.TransitionRequest, failure error) {
 	if r.Err != nil {
 		return nil, r.Err
 	}
@@ -62,19 +77,25 @@ func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
 	p.noteRecord(p.record.JSON)
 	p.origin = origin{}
 	for i, s := range p.m.Steps {
-		if !p.reaches(s) || r.Kind == source.Delete && p.m.onDeleteOf(s, r).Skip {
+		if s.once || !p.reaches(s) || r.Kind == source.Delete && p.m.onDeleteOf(s, r).Skip {
 			continue
 		}
-		if step := p.step(i, s, r); step != nil && p.err == nil {
-			p.identify(step, i, s, r)
-			afterGap(step, r)
-			p.steps = append(p.steps, step)
-		}
-		if p.err != nil {
+		first := len(p.steps)
+		p.eachJoined(s, find, func() {
+			step := p.step(s, r)
+			if step != nil && p.err == nil && !slices.ContainsFunc(p.steps[first:], func(o *spexv1.TransitionRequest) bool { return o.Id == step.Id }) {
+				p.identify(step, i, s, r)
+				afterGap(step, r)
+				p.steps = append(p.steps, step)
+			}
+		})
+		if p.err != nil && !(s.tied && s.role == child) {
 			return nil, p.err
+		} else if p.err != nil {
+			failure, p.steps, p.err = cmp.Or(failure, p.err), p.steps[:first], nil
 		}
 	}
-	return p.steps, nil
+	return p.steps, failure
 }
 
 // reaches reports whether the record is of the table of a step.
@@ -82,22 +103,28 @@ func (p *Mapper) reaches(s *Step) bool {
 	if s.tied && p.origin == (origin{}) {
 		p.origin = originOf(p.record.JSON)
 	}
-	return s.reads(p.origin)
+	return s.admits(p.origin)
 }
 
-// step returns nil if s does not match the record.
-func (p *Mapper) step(i int, s *Step, r *source.Record) *spexv1.TransitionRequest {
+// matches evaluates the condition of a step.
+func (p *Mapper) matches(s *Step, deleted bool) bool {
 	matches, lacks := p.holds(s.when, true)
-	if lacks != nil && r.Kind == source.Delete {
+	if lacks != nil && deleted {
 		// A deleted row may have only its key. If its instance is not of this step, Spex does not know it.
 		_, err := s.id.Text(&p.record)
 		matches = err == nil
 	}
-	if !matches {
-		p.lacks[i] = cmp.Or(p.lacks[i], lacks)
+	if p.matched[s.number] = p.matched[s.number] || matches; !matches {
+		p.lacks[s.number] = cmp.Or(p.lacks[s.number], lacks)
+	}
+	return matches
+}
+
+// step returns nil if s does not match the record.
+func (p *Mapper) step(s *Step, r *source.Record) *spexv1.TransitionRequest {
+	if !p.matches(s, r.Kind == source.Delete) || s.state == nil && (r.Kind == source.Snapshot || r.Kind == source.Resync) {
 		return nil
 	}
-	p.matched[i] = true
 	step := &spexv1.TransitionRequest{Spec: s.Spec, Id: p.name(s.id, spec.CheckIdentifier)}
 	switch r.Kind {
 	case source.Change:
@@ -114,16 +141,19 @@ func (p *Mapper) step(i int, s *Step, r *source.Record) *spexv1.TransitionReques
 			step.Data = p.fields(s.data, spec.CheckData)
 		}
 	default:
-		if s.state == nil {
-			return nil
-		}
 		step.ToState, step.Meta = p.name(s.state, spec.CheckState), p.fields(s.meta, spec.CheckMeta)
 		step.Snapshot, step.Resync = r.Kind == source.Snapshot, r.Kind == source.Resync
 	}
-	if at := p.eventTime(s, r); !at.IsZero() {
-		step.EventTime = timestamppb.New(at)
-	}
+	step.EventTime = timestampOf(p.eventTime(s, r))
 	return step
+}
+
+// timestampOf returns nil for the zero time.
+func timestampOf(at time.Time) *timestamppb.Timestamp {
+	if at.IsZero() {
+		return nil
+	}
+	return timestamppb.New(at)
 }
 
 func (p *Mapper) change(step *spexv1.TransitionRequest, s *Step) {

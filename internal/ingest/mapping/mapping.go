@@ -16,9 +16,12 @@ const MaxSteps = 256
 // A Mapping says where records come from, and which steps they are. It is not changed after Parse.
 type Mapping struct {
 	// Name is a part of positions and request ids: under another name, the same records count again.
-	Name    string
-	Source  Source
-	Steps   []*Step
+	Name   string
+	Source Source
+	Keys   []*Key
+	Steps  []*Step
+	// Facts has what the keys once, opening and parent of the steps say.
+	Facts   []*Fact
 	Unknown Unknown
 	// OnDelete is what becomes of the deletion of an instance's own row, unless its step says otherwise.
 	OnDelete OnDelete
@@ -58,7 +61,14 @@ type Step struct {
 	Spec  string
 	// Table is the only table whose rows the step reads, without its schema. It is empty if neither table nor when says so.
 	Table string
+	// Hops has the keys that it follows from there.
+	Hops []*Hop
 
+	// once is set for a step that is a Fact. Its condition is in when.
+	once  bool
+	reads []read
+	// number is its place in Mapping.allSteps.
+	number int
 	// tied is set if the key table names it, maybe with a schema.
 	tied   bool
 	schema string
@@ -70,7 +80,25 @@ type Step struct {
 	when, begins                   *expression
 	id, state, action, from        *expression
 	time, eventID, position, after *expression
+	parent                         *expression
 	data, meta                     []*expression
+}
+
+// expressions returns those that the step has.
+func (s *Step) expressions() []*expression {
+	all := slices.Concat([]*expression{s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.eventID, s.position, s.after, s.parent}, s.data, s.meta)
+	return slices.DeleteFunc(all, func(x *expression) bool { return x == nil })
+}
+
+// allSteps returns Steps, and then those that stand for openings and parents.
+func (m *Mapping) allSteps() []*Step {
+	all := slices.Clone(m.Steps)
+	for _, f := range m.Facts {
+		if f.Kind != Once {
+			all = append(all, f.Step)
+		}
+	}
+	return all
 }
 
 // expression is the value of a key.
@@ -114,5 +142,5 @@ func (m *Mapping) Specs() (names []string) {
 
 // HasFields reports whether a step has data or meta.
 func (m *Mapping) HasFields() bool {
-	return slices.ContainsFunc(m.Steps, func(s *Step) bool { return len(s.data)+len(s.meta) > 0 })
+	return slices.ContainsFunc(m.allSteps(), func(s *Step) bool { return len(s.data)+len(s.meta) > 0 })
 }

@@ -14,12 +14,12 @@ func (m *Mapping) needs() (needs []source.Need) {
 	}
 	for _, s := range m.Steps {
 		for _, n := range s.needs() {
-			if !slices.Contains(needs, n) {
+			if !slices.Contains(needs, n) && m.keyOf(s.Table, n.Column) == nil {
 				needs = append(needs, n)
 			}
 		}
 	}
-	return needs
+	return append(needs, m.joinNeeds()...)
 }
 
 func (s *Step) needs() (needs []source.Need) {

@@ -31,7 +31,7 @@ func (s *Step) roleAmong(steps []*Step) role {
 	switch {
 	case s.begins != nil, s.state != nil && !elsewhere:
 		return own
-	case !here && elsewhere:
+	case !here && elsewhere, s.once:
 		return child
 	}
 	return ownIfKeyed

@@ -22,8 +22,8 @@ import (
 const MaxBytes = 1 << 20
 
 var (
-	mappingKeys = []string{"name", "source", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay"}
-	stepKeys    = []string{"spec", "table", "when", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta", "on_delete"}
+	mappingKeys = []string{"name", "source", "keys", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay"}
+	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete"}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
 
@@ -71,7 +71,7 @@ func syntaxHint(text []byte) string {
 
 func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 	m := &Mapping{Unknown: Adopt, ClockSkew: defaultClockSkew, Delay: defaultDelay}
-	var steps *yaml.Node // they are read last, since they name the tables of the source
+	var keys, steps *yaml.Node // they are read last, since they name the tables of the source
 	err := p.entries("a mapping", root, mappingKeys, func(key, value *yaml.Node) (err error) {
 		var word string
 		switch key.Value {
@@ -82,6 +82,8 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 		case "source":
 			m.sourceAt = p.place(key)
 			err = p.source(value, &m.Source)
+		case "keys":
+			keys = value
 		case "steps":
 			steps = value
 		case "unknown":
@@ -106,6 +108,9 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 		}
 		return err
 	})
+	if err == nil && keys != nil {
+		m.Keys, err = p.keys(m, keys)
+	}
 	if err == nil && steps != nil {
 		m.Steps, err = p.steps(m, steps)
 	}
@@ -118,6 +123,12 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 		return nil, p.fail(root, "source is missing", "for example, source: {jsonl: {file: events.jsonl}}")
 	case m.Steps == nil:
 		return nil, p.fail(root, "steps is missing", stepsExample)
+	}
+	if err := p.checkFacts(m); err != nil {
+		return nil, err
+	}
+	for i, s := range m.allSteps() {
+		s.number = i
 	}
 	m.Checksum = checksum(root)
 	return m, nil
@@ -198,12 +209,16 @@ func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 			s.Spec, err = p.name(k, value, spec.CheckSpecName)
 		case "table":
 			var named origin
-			named, err = p.table(m, value)
+			if s.Table, err = p.text(k, value); err == nil {
+				named, err = p.table(m, value, s.Table)
+			}
 			s.Table, s.schema, s.tied = named.table, named.schema, true
+		case "opening", "parent": // facts reads them
 		case "on_delete":
 			s.onDelete, s.onDeleteAt = new(OnDelete), p.place(key)
 			*s.onDelete, err = p.onDelete(value)
-		case "when":
+		case "when", "once":
+			s.once = s.once || k == "once"
 			s.when, err = p.expression(k, "", value, expr.Condition)
 		case "begins":
 			s.begins, err = p.expression(k, "", value, expr.Condition)
@@ -232,7 +247,10 @@ func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 	case !s.tied && s.when != nil:
 		s.Table = s.when.Requires("source", "table")
 	}
-	return s, nil
+	if err := p.follow(m, s); err != nil {
+		return nil, err
+	}
+	return s, p.facts(m, s, n)
 }
 
 func (p parser) expressions(key string, n *yaml.Node, limit int) (list []*expression, err error) {

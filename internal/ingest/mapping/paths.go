@@ -5,10 +5,8 @@ import "slices"
 // paths returns the keys of the fields that the mapping names, each once.
 func (m *Mapping) paths() (paths [][]string) {
 	for _, s := range m.Steps {
-		for _, x := range slices.Concat([]*expression{s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.eventID, s.position, s.after}, s.data, s.meta) {
-			if x != nil {
-				paths = append(paths, x.Paths()...)
-			}
+		for _, x := range s.expressions() {
+			paths = append(paths, x.Paths()...)
 		}
 	}
 	slices.SortFunc(paths, slices.Compare)

@@ -30,8 +30,8 @@ func originOf(record jsonrecords.Value) (o origin) {
 	return o
 }
 
-// reads reports whether the key table of a step lets a record through.
-func (s *Step) reads(o origin) bool {
+// admits reports whether the key table of a step lets a record through.
+func (s *Step) admits(o origin) bool {
 	return !s.tied || s.Table == o.table && (s.schema == "" || s.schema == o.schema)
 }
 
@@ -44,11 +44,10 @@ func splitTable(name string) origin {
 	return origin{table: name}
 }
 
-// table reads the name of a table. With PostgreSQL it must be one of the source.
-func (p parser) table(m *Mapping, n *yaml.Node) (origin, error) {
-	name, err := p.text("table", n)
-	if err != nil || m.Source.Postgres == nil {
-		return splitTable(name), err
+// table checks the name of a table in a node. With PostgreSQL it must be one of the source.
+func (p parser) table(m *Mapping, n *yaml.Node, name string) (origin, error) {
+	if m.Source.Postgres == nil {
+		return splitTable(name), nil
 	}
 	named, listed := splitTable(name), m.Source.Postgres.Tables
 	if !slices.ContainsFunc(listed, func(other string) bool {

@@ -18,6 +18,10 @@ func (p *Mapper) check(x *expression, err error) {
 			"double(e.sum) / e.count; to drop the remainder, put int(...) around that", dropped)
 		p.record.Remainder = ""
 	}
+	if p.record.NullText && x.key == "id" {
+		p.warn(x, `a field is null, and becomes the text "null", so all such records name one instance: leave them out with when`)
+	}
+	p.record.NullText = false
 	if err != nil && p.err == nil {
 		p.err = fmt.Errorf("%s (%s): %w", x.label(), x.place, err)
 	}

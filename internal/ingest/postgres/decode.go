@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -19,6 +20,9 @@ import (
 type decoder struct {
 	*session
 	span
+	// sink is that of the session, or the rehearsal. derived names the stream of ofRows.
+	sink    source.Sink
+	derived string
 	// relations has nil for the tables of the publication that are not the mapping's.
 	relations map[uint32]*relation
 	// bases has the base types of domains.
@@ -46,7 +50,10 @@ type relation struct {
 }
 
 func newDecoder(s *session, sp span) *decoder {
-	return &decoder{session: s, span: sp, fit: newFit(s), relations: map[uint32]*relation{}, bases: map[uint32]uint32{}, truncated: map[*table]source.Position{}}
+	return &decoder{
+		session: s, span: sp, sink: cmp.Or(sp.rehearsal, s.sink), derived: s.streamOf(ofRows), fit: newFit(s),
+		relations: map[uint32]*relation{}, bases: map[uint32]uint32{}, truncated: map[*table]source.Position{},
+	}
 }
 
 func (d *decoder) decode(ctx context.Context, message pglogrepl.Message) error {
@@ -70,6 +77,9 @@ func (d *decoder) decode(ctx context.Context, message pglogrepl.Message) error {
 		for _, id := range m.RelationIDs {
 			if r := d.relations[id]; r != nil {
 				d.truncated[r.table] = d.position(r.stream, d.commit.lsn, d.changes)
+				if tx, ok := d.sink.(source.Transactional); ok {
+					tx.Truncate(r.table.Name)
+				}
 			}
 		}
 	case *pglogrepl.CommitMessage:
@@ -137,6 +147,7 @@ func (d *decoder) change(ctx context.Context, id uint32, op byte, oldKind uint8,
 	}
 	old, row := values(oldTuple), values(newTuple)
 	var before []byte
+	newKey := false
 	if old != nil {
 		gone := deleted{relation: id, change: d.changes, whole: r.trimOld(old, oldKind)}
 		// An unchanged TOAST value is not sent again, but the old row may have it.
@@ -150,7 +161,7 @@ func (d *decoder) change(ctx context.Context, id uint32, op byte, oldKind uint8,
 			if err := d.deletes.add(r, old, gone); err != nil || op == 'd' {
 				return err
 			}
-			d.changes++
+			d.changes, newKey = d.changes+1, true
 		}
 		if gone.whole {
 			before = gone.row
@@ -159,7 +170,7 @@ func (d *decoder) change(ctx context.Context, id uint32, op byte, oldKind uint8,
 	if gone, found, err := d.deletes.take(r, row); err != nil {
 		return err
 	} else if found {
-		if op, before = 'u', nil; gone.whole {
+		if op, before, newKey = 'u', nil, false; gone.whole {
 			before = gone.row
 		}
 	}
@@ -173,7 +184,7 @@ func (d *decoder) change(ctx context.Context, id uint32, op byte, oldKind uint8,
 			return err
 		}
 	}
-	return d.put(ctx, r, source.Change, d.changes, r.appendRecord(d.text[:0], op, before, after, d.commit))
+	return d.put(ctx, r, source.Change, d.changes, newKey, r.appendRecord(d.text[:0], op, before, after, d.commit))
 }
 
 // resync goes before a change while a gap is being closed. Its position is the end of the gap, so
@@ -196,11 +207,11 @@ func (d *decoder) placeOf(r *relation, change uint32) source.Place {
 	return source.Place{Prefix: r.place, Number: int64(change)}
 }
 
-func (d *decoder) put(ctx context.Context, r *relation, kind source.Kind, change uint32, text []byte) error {
+func (d *decoder) put(ctx context.Context, r *relation, kind source.Kind, change uint32, newKey bool, text []byte) error {
 	d.text = text
 	return ofSink(ctx, d.sink.Put(ctx, source.Record{
 		JSON: string(text), Kind: kind, Key: r.table.Key, Place: d.placeOf(r, change), Position: d.position(r.stream, d.commit.lsn, change), Time: d.commit.time,
-		Incomplete: d.fit.lacks(r.table, kind),
+		Table: r.table.Name, NewKey: newKey, Incomplete: d.fit.lacks(r.table, kind),
 	}))
 }
 
@@ -213,9 +224,16 @@ func (d *decoder) finish(ctx context.Context) error {
 				return err
 			}
 		}
-		return d.put(ctx, r, source.Delete, gone.change, r.appendRecord(d.text[:0], 'd', gone.row, nil, d.commit))
-	}); err != nil || len(d.truncated) == 0 {
+		return d.put(ctx, r, source.Delete, gone.change, false, r.appendRecord(d.text[:0], 'd', gone.row, nil, d.commit))
+	}); err != nil {
 		return err
+	}
+	if err := d.commitRows(ctx); err != nil || len(d.truncated) == 0 {
+		return err
+	}
+	if d.rehearsal != nil {
+		clear(d.truncated)
+		return nil
 	}
 	gone := source.Gone{Gap: d.gapEnd != 0}
 	var names []string

@@ -62,6 +62,8 @@ func (s *session) read(ctx context.Context) error {
 		if from, err = s.adopt(ctx, conn, sl.Name); err != nil {
 			return err
 		}
+	} else if err := s.loadKeys(ctx, conn); err != nil {
+		return err
 	}
 	if s.Version >= 170000 && !sl.Failover {
 		if err := conn.Exec(ctx, "ALTER_REPLICATION_SLOT "+identifier(s.Slot)+" (FAILOVER true)").Close(); err != nil {
@@ -146,18 +148,20 @@ func (s *session) adopt(ctx context.Context, conn *pgconn.PgConn, name string) (
 		}
 		s.hadSlot = true
 	}
-	if err := conn.Exec(ctx, "DROP_REPLICATION_SLOT "+identifier(snap.slot)).Close(); err != nil {
-		return 0, fmt.Errorf("drop slot %s: %w", snap.slot, err)
+	if err := snap.dropSlot(ctx, conn); err != nil {
+		return 0, err
 	}
 	kind := source.Snapshot
 	if at.gapEnd != 0 {
 		kind = source.Resync
 		s.noteGap("an earlier run began to close this gap")
 	}
+	var behind span
 	if resumed {
-		if err := s.catchUp(ctx, span{slot: name, until: snap.lsn, gapEnd: at.gapEnd}); err != nil {
-			return 0, err
-		}
+		behind = span{slot: name, until: snap.lsn, gapEnd: at.gapEnd}
+	}
+	if err := s.reach(ctx, snap, behind, source.Adoption{Gap: at.gapEnd != 0}); err != nil {
+		return 0, err
 	}
 	s.Log.Info("reading the existing rows", "resumed", resumed, "slot", name)
 	storedBefore, skippedBefore := s.tally()
@@ -248,6 +252,9 @@ func (s *session) look(ctx context.Context, conn *pgconn.PgConn) error {
 		s.noteGap("the connection ended, and its temporary slot with it")
 	}
 	s.hadSlot = true
+	if err := s.reach(ctx, snap, span{}, source.Adoption{}); err != nil {
+		return err
+	}
 	if _, err := snap.read(ctx, kind, progress{}, func(progress) error { return nil }); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/spexio/spex/internal/ingest/source"
 )
@@ -46,6 +47,14 @@ func (s *snapshot) close() {
 	s.rows.reset()
 }
 
+// dropSlot drops the temporary slot. The snapshot stays.
+func (s *snapshot) dropSlot(ctx context.Context, conn *pgconn.PgConn) error {
+	if err := conn.Exec(ctx, "DROP_REPLICATION_SLOT "+identifier(s.slot)).Close(); err != nil {
+		return fmt.Errorf("drop slot %s: %w", s.slot, err)
+	}
+	return nil
+}
+
 // unlock releases the locks of the queries so far. The snapshot stays.
 func (s *snapshot) unlock(ctx context.Context) error {
 	return s.tx.conn.Exec(ctx, "rollback to unlocked").Close()
@@ -55,6 +64,8 @@ func (s *snapshot) unlock(ctx context.Context) error {
 type scan struct {
 	table *table
 	part  part
+	// only has the columns of a scan that makes rows. Without it, it makes records of all columns.
+	only []string
 	// from is the statement up to the condition on pages.
 	from  string
 	pages uint32
@@ -87,8 +98,12 @@ func (s *snapshot) prepare(ctx context.Context, sc *scan) error {
 	if err != nil {
 		return err
 	}
+	names := sc.table.Columns
+	if sc.only != nil {
+		names = sc.only
+	}
 	var columns []string
-	for _, name := range sc.table.Columns {
+	for _, name := range names {
 		columns = append(columns, identifier(name))
 	}
 	rows := "only " + sc.part.quoted() + " where"
@@ -120,6 +135,8 @@ func (s *snapshot) read(ctx context.Context, kind source.Kind, at progress, save
 	if err != nil {
 		return 0, err
 	}
+	joiner, joins := s.sink.(source.Joiner)
+	scans = slices.DeleteFunc(scans, func(sc scan) bool { return joins && !joiner.Adopts(sc.table.Name) })
 	s.begin()
 	var (
 		count  int64
@@ -134,7 +151,7 @@ func (s *snapshot) read(ctx context.Context, kind source.Kind, at progress, save
 		if sc.part.OID != at.part || sc.part.File != at.file {
 			at.part, at.file, at.page = sc.part.OID, sc.part.File, 0
 		}
-		record := source.Record{Kind: kind, Key: sc.table.Key, Position: s.position(s.streamOf(sc.table), s.lsn, 0), Place: source.Place{Prefix: sc.table.String() + ", existing row "}}
+		record := source.Record{Kind: kind, Key: sc.table.Key, Table: sc.table.Name, Position: s.position(s.streamOf(sc.table), s.lsn, 0), Place: source.Place{Prefix: sc.table.String() + ", existing row "}}
 		for at.page < sc.pages {
 			end := at.page + min(s.pages, sc.pages-at.page)
 			if err := s.fetch(ctx, &sc, at.page, end); err != nil {
@@ -157,7 +174,9 @@ func (s *snapshot) read(ctx context.Context, kind source.Kind, at progress, save
 			}
 		}
 	}
-	s.close()
+	if s.close(); joins {
+		joiner.Adopted()
+	}
 	return count, ofSink(ctx, s.sink.Flush(ctx))
 }
 
@@ -177,8 +196,12 @@ func (s *snapshot) fetch(ctx context.Context, sc *scan, page, end uint32) error 
 		for i, v := range result.Values() {
 			row[i] = value{text: v, null: v == nil}
 		}
-		text = shape.appendRecord(text[:0], 'r', nil, shape.object(row), origin{lsn: s.lsn})
-		_, err = s.rows.add(text)
+		entry := shape.object(row)
+		if sc.only == nil {
+			text = shape.appendRecord(text[:0], 'r', nil, entry, origin{lsn: s.lsn})
+			entry = text
+		}
+		_, err = s.rows.add(entry)
 	}
 	if _, closed := result.Close(); err != nil || closed != nil {
 		return cmp.Or(err, closed)

@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/spexio/spex/internal/ingest/source"
 )
 
 // A span is the part of a slot that is to be followed.
@@ -19,6 +21,10 @@ type span struct {
 	from, until pglogrepl.LSN
 	// gapEnd is that of progress, while instances may still have their state from before a gap.
 	gapEnd pglogrepl.LSN
+	// rehearsal, if set, gets the changes in the place of the session's sink, which will get them later.
+	rehearsal source.Sink
+	// atEnd, if set, is called when all changes are put.
+	atEnd func(context.Context) error
 }
 
 // A follower reads a span, and confirms what is stored.
@@ -40,7 +46,9 @@ func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, sp span) erro
 	}); err != nil {
 		return fmt.Errorf("read slot %s: %w", sp.slot, err)
 	}
-	s.begin()
+	if sp.rehearsal == nil {
+		s.begin()
+	}
 	f := &follower{decoder: newDecoder(s, sp), conn: conn, marked: sp.from}
 	defer f.deletes.reset()
 	f.stored.Store(uint64(sp.from))
@@ -66,6 +74,11 @@ func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, sp span) erro
 	defer context.AfterFunc(ctx, func() { _ = conn.Conn().SetReadDeadline(time.Now()) })()
 
 	err := f.receive(ctx)
+	if err == nil && sp.atEnd != nil {
+		if err := sp.atEnd(ctx); err != nil {
+			return ofSink(ctx, err)
+		}
+	}
 	switch {
 	case err == nil:
 		return ofSink(ctx, s.sink.Flush(ctx))

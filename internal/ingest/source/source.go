@@ -92,6 +92,9 @@ type Record struct {
 	Place Place
 	// Key names the columns that tell a person which row it is. Only changes of rows have it.
 	Key []string
+	// Table, without its schema, is set by a source that serves a Joiner. NewKey is set for an update that changes the key.
+	Table  string
+	NewKey bool
 	// Position makes a record count once. With the instance, it also identifies the event.
 	Position Position
 	// EventID identifies an event that may recur at another position. It may be empty.

@@ -146,7 +146,7 @@ type mappedStepJSON struct {
 	Place     string            `json:"place"` // where the record is
 	Spec      string            `json:"spec"`
 	ID        string            `json:"id"`         // the instance
-	Kind      string            `json:"kind"`       // `step`, `begins`, `snapshot`, `resync` or `forget`
+	Kind      string            `json:"kind"`       // `step`, `begins`, `snapshot`, `resync`, `forget`, or `about` if it has only a past or links
 	From      string            `json:"from"`       // the state before; empty if the record names none
 	Action    string            `json:"action"`     // likewise
 	State     string            `json:"state"`      // the state after, likewise
@@ -155,12 +155,19 @@ type mappedStepJSON struct {
 	After     []string          `json:"after"`      // the request ids that the step follows from
 	Data      map[string]string `json:"data"`       // the values that rules read
 	Meta      map[string]string `json:"meta"`       // the metadata, should the step begin or adopt its instance
+	Once      bool              `json:"once"`       // the step stands for a row, and counts once
+	Past      map[string]int    `json:"past"`       // how many earlier steps with each action the existing rows give
+	Links     []string          `json:"links"`      // the related instances
 }
 
 func mappedStepToJSON(at source.Place, step *spexv1.TransitionRequest) mappedStepJSON {
 	out := mappedStepJSON{
 		Place: at.String(), Spec: step.Spec, ID: step.Id, Kind: "step", From: step.FromState, Action: step.Action, State: step.ToState,
 		RequestID: step.RequestId, After: append([]string{}, step.After...), Data: map[string]string{}, Meta: map[string]string{},
+	}
+	out.Once, out.Past, out.Links = step.Once != nil, map[string]int{}, append([]string{}, step.Links...)
+	for _, earlier := range step.Past.GetSteps() {
+		out.Past[earlier.Action]++
 	}
 	maps.Copy(out.Data, step.Data)
 	maps.Copy(out.Meta, step.Meta)
@@ -176,6 +183,8 @@ func mappedStepToJSON(at source.Place, step *spexv1.TransitionRequest) mappedSte
 		out.Kind = "resync"
 	case step.Forget:
 		out.Kind = "forget"
+	case step.Action == "" && step.ToState == "":
+		out.Kind = "about"
 	}
 	return out
 }
@@ -188,7 +197,7 @@ func stepPrinter(a *cli.App) func(source.Place, *spexv1.TransitionRequest) error
 			return cli.WriteJSONLine(a.Stdout, s)
 		}
 		return a.EmitText(func(w io.Writer, _ cli.Painter) {
-			cli.Printf(w, "%s: %s %s: %s\n", s.Place, s.Spec, s.ID, s.describe())
+			cli.Printf(w, "%s: %s: %s\n", s.Place, strings.TrimSpace(s.Spec+" "+s.ID), s.describe())
 		})
 	}
 }
@@ -213,6 +222,13 @@ func (s mappedStepJSON) describe() string {
 	if s.Time != nil {
 		add("time=", cli.ShowTime(*s.Time))
 	}
+	if s.Once {
+		add("", "once")
+	}
+	for _, action := range slices.Sorted(maps.Keys(s.Past)) {
+		add("past.", fmt.Sprintf("%s=%d", action, s.Past[action]))
+	}
+	add("links=", strings.Join(s.Links, ","))
 	add("request_id=", s.RequestID)
 	add("after=", strings.Join(slices.DeleteFunc(s.After, func(id string) bool { return id == client.Begin }), ","))
 	for _, name := range slices.Sorted(maps.Keys(s.Data)) {

@@ -1,0 +1,22 @@
+// Package join makes the steps that need more than one change of a row: those that follow keys, those that happen when something
+// becomes true for a row, and the past that existing rows give an instance.
+//
+// # Keys as of the commit
+//
+// A query would find keys as they are now, and cost the database one for each change. So a Joiner keeps the columns that keys and
+// their steps read, applies each transaction to these copies, and only then maps its changes.
+//
+// The copies are not stored. A start reads them from a snapshot, which is ahead of the changes that are still to come. It then reads
+// those changes twice: first to undo them in the copies, and then to map them. That is why it needs the old values of updates.
+//
+// # Once
+//
+// A fact is sent when a transaction makes it true. If the old row is not known, it is sent whenever it is true. Either way it has a
+// key, by which the instance takes it once.
+//
+// # The past
+//
+// While the existing rows are read, the facts of the snapshot are kept by instance, and each goes with the step that adopts its
+// instance. An interrupted reading goes on in a later snapshot, and may have passed the row of an instance that has changed since.
+// So each instance that has a step between both gets its past in a request of its own.
+package join

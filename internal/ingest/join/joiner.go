@@ -1,0 +1,147 @@
+package join
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/ingest/rows"
+	"github.com/spexio/spex/internal/ingest/source"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+type request = spexv1.TransitionRequest
+
+// Output is the pipeline behind a Joiner. Take and Add wait for room. Their errors, and those of Skip, end the run.
+type Output interface {
+	// Map lends f the Mapper, with the types of the newest specifications.
+	Map(ctx context.Context, f func(*mapping.Mapper))
+	// Take counts a record, and stores the steps that f makes of it. With an error of f it is a bad record, whose steps count all the same.
+	Take(ctx context.Context, r *source.Record, f func(*mapping.Mapper) ([]*request, error)) error
+	// Add stores a step that has no record of its own.
+	Add(ctx context.Context, at source.Place, step *request) error
+	// Skip counts something as not checked.
+	Skip(place string, why error) error
+	// Mark is that of source.Sink.
+	Mark(stored func())
+}
+
+// A Joiner stands between a source and an Output. Unlinked may be called concurrently, and the rest from one goroutine at a time.
+type Joiner struct {
+	mapping *mapping.Mapping
+	out     Output
+	log     *slog.Logger
+	plan    []*mapping.Table
+	// spillBytes is the memory for each part of a transaction.
+	spillBytes int
+	// Unlinked has the rows whose steps wait for a key.
+	Unlinked Unlinked
+
+	// The rest belongs to the last Load. copies is nil if nothing was needed, and past unless the existing rows are being read.
+	copies *copies
+	open   *transaction
+	past   *past
+}
+
+// New returns nil if the mapping needs no Joiner.
+func New(m *mapping.Mapping, out Output, log *slog.Logger) *Joiner {
+	plan := m.Tables()
+	if len(plan) == 0 {
+		return nil
+	}
+	return &Joiner{mapping: m, out: out, log: log, plan: plan, spillBytes: rows.SpillBytes}
+}
+
+// Close deletes the copies. It may be called again.
+func (j *Joiner) Close() {
+	if j.open != nil {
+		j.open.end()
+	}
+	if j.copies != nil {
+		j.copies.Close()
+	}
+	j.copies, j.open, j.past = nil, nil, nil
+}
+
+// Adopts implements source.Joiner.
+func (j *Joiner) Adopts(table string) bool { return j.mapping.Adopts(table) }
+
+// Keeps implements source.Joiner.
+func (j *Joiner) Keeps() bool {
+	for _, t := range j.plan {
+		if t.Kept {
+			return true
+		}
+	}
+	return false
+}
+
+// Load implements source.Joiner.
+func (j *Joiner) Load(ctx context.Context, from source.Database, adoption *source.Adoption) (err error) {
+	j.Close()
+	if j.copies, err = newCopies(j.mapping, j.plan, from); err != nil {
+		return err
+	}
+	j.open = newTransaction(j.copies, j.spillBytes)
+	n, err := j.copies.load(ctx, from)
+	if err != nil {
+		return err
+	}
+	if j.Keeps() {
+		j.log.Info("the keys are read", "rows", n)
+	}
+	if adoption != nil {
+		j.past = newPast(j, adoption)
+		if err := j.past.load(ctx, from); err != nil {
+			return err
+		}
+	}
+	if j.Keeps() {
+		if err := from.Changes(ctx, newRewinder(j)); err != nil {
+			return err
+		}
+	}
+	return j.copies.Err()
+}
+
+// Put takes a record, as source.Sink does. A change waits for its Commit.
+func (j *Joiner) Put(ctx context.Context, r source.Record) error {
+	if j.past != nil && j.past.caughtUp {
+		return j.past.adopt(ctx, &r)
+	}
+	j.open.add(&r)
+	return j.copies.Err()
+}
+
+// Mark is that of source.Sink. Only the changes before a snapshot tell which pasts are owed, so they are confirmed after those.
+func (j *Joiner) Mark(stored func()) {
+	if j.past != nil && !j.past.caughtUp {
+		j.past.mark = stored
+	} else {
+		j.out.Mark(stored)
+	}
+}
+
+// Truncate implements source.Joiner.
+func (j *Joiner) Truncate(name string) {
+	if t := j.copies.tables[name]; t != nil && t.Kept {
+		j.open.pin()
+		t.Truncate()
+	}
+}
+
+// Commit implements source.Joiner.
+func (j *Joiner) Commit(ctx context.Context, at source.Position) error {
+	defer j.open.end()
+	c := commit{Joiner: j, transaction: j.open, positions: positions{j.mapping.SourceOf(at.Stream), at}}
+	return c.run(ctx)
+}
+
+// CaughtUp implements source.Joiner.
+func (j *Joiner) CaughtUp(ctx context.Context) error { return j.past.restate(ctx) }
+
+// Adopted implements source.Joiner.
+func (j *Joiner) Adopted() {
+	j.past.drop()
+	j.past = nil
+}

@@ -1,0 +1,118 @@
+package join
+
+import (
+	"strconv"
+
+	"github.com/spexio/spex/internal/ingest/rows"
+	"github.com/spexio/spex/internal/ingest/source"
+)
+
+// A transaction has the changes that wait for their commit. They are applied to the copies as they come.
+type transaction struct {
+	copies *copies
+	// records has the changes by their numbers, up to length.
+	records *rows.Spill[change]
+	length  int
+	// net has what became of each row of the plan's tables.
+	net *rows.Spill[net]
+	// earlier has the copies as they were before, once pinned is set.
+	earlier rows.View
+	pinned  bool
+	// begun has the instances that the transaction begins after a row that may lead to them, and held the steps that wait for that.
+	begun *rows.Spill[beginning]
+	held  *rows.Spill[[]byte]
+	// firstEdit is the number of the first change of one of the plan's tables, plus one. lateInsert is set if an insert follows it.
+	firstEdit  int
+	lateInsert bool
+}
+
+// The fields of these types are exported for rows.Spill.
+type (
+	change struct {
+		source.Record
+		// Row is the key of its row in net, if it is there. Insert is set for one.
+		Row    []byte
+		Insert bool
+	}
+	net struct {
+		// Before and After are the row at both ends of the transaction. Known and Whole are as in an edit.
+		Before, After rows.Row
+		Known, Whole  bool
+		// Last is the number of its last change.
+		Last int
+	}
+	beginning struct{ Change, Held int }
+)
+
+func newTransaction(c *copies, limit int) *transaction {
+	s := c.Scratch
+	return &transaction{
+		copies: c, records: rows.NewSpill[change](s, limit), net: rows.NewSpill[net](s, limit), begun: rows.NewSpill[beginning](s, limit), held: rows.NewSpill[[]byte](s, limit),
+	}
+}
+
+// pin must be called before the copies change.
+func (tx *transaction) pin() {
+	if !tx.pinned {
+		tx.earlier, tx.pinned = tx.copies.Pin(), true
+	}
+}
+
+// before returns the copies as they were before the transaction.
+func (tx *transaction) before() rows.View {
+	if tx.pinned {
+		return tx.earlier
+	}
+	return tx.copies.Now()
+}
+
+func (t *table) netKey(row rows.Row) string { return t.Name + "\x00" + t.KeyOf(row) }
+
+func (tx *transaction) add(r *source.Record) {
+	c := change{Record: *r, Insert: rows.Row(r.JSON).Get(opPath) == `"c"`}
+	tx.lateInsert = tx.lateInsert || c.Insert && tx.firstEdit > 0
+	if t := tx.copies.tables[r.Table]; t != nil && r.Kind != source.Resync {
+		c.Row = []byte(tx.apply(t, t.editOf(r)))
+		if tx.firstEdit == 0 {
+			tx.firstEdit = tx.length + 1
+		}
+	}
+	tx.records.Set(strconv.Itoa(tx.length), c, len(r.JSON))
+	tx.length++
+}
+
+// apply returns the key of the row in net.
+func (tx *transaction) apply(t *table, e edit) string {
+	key := t.netKey(e.row())
+	n, seen := tx.net.Get(key)
+	if !seen {
+		n = net{Before: e.before, Known: e.known}
+	}
+	n.After, n.Whole, n.Last = e.after, e.whole, tx.length
+	if t.Kept {
+		if tx.pin(); t.HasKey() {
+			t.Set(t.KeyOf(e.row()), e.after)
+		} else {
+			t.count(e, 1)
+		}
+	}
+	tx.net.Set(key, n, len(n.Before)+len(n.After))
+	return key
+}
+
+func (tx *transaction) change(i int) change {
+	c, _ := tx.records.Get(strconv.Itoa(i)) // after a failure it is empty, and the scratch has the error
+	return c
+}
+
+// end makes room for the next transaction.
+func (tx *transaction) end() {
+	if tx.pinned {
+		tx.earlier.Close()
+	}
+	tx.records.Clear()
+	tx.net.Clear()
+	tx.begun.Clear()
+	tx.held.Clear()
+	tx.length, tx.pinned, tx.firstEdit, tx.lateInsert = 0, false, 0, false
+}
