@@ -90,7 +90,12 @@ func TestEveryTextOfAStepMustBeUTF8(t *testing.T) {
 	fields, texts := new(spexv1.TransitionRequest).ProtoReflect().Descriptor().Fields(), 0
 	for i := range fields.Len() {
 		r := &spexv1.TransitionRequest{Id: "i", Action: "a", ToState: "t", Spec: "s", RequestId: "r"}
-		filled.Field(r, fields.Get(i), "x\xff")
+		if filled.Field(r, fields.Get(i), "x\xff"); r.Once != nil {
+			r.Position = &typesv1.Position{Source: "log"}
+		}
+		if r.Past != nil { // TestFieldsAboutRows has the texts of its steps
+			r.Position, r.Past = &typesv1.Position{Source: "log"}, &typesv1.Past{Actions: []string{"x\xff"}, More: true}
+		}
 		_, invalid := proto.Marshal(r)
 		if err := CheckTransition(r, nil); (err == nil) != (invalid == nil) {
 			t.Errorf("%s: the check says %v, and package proto %v", fields.Get(i).Name(), err, invalid)

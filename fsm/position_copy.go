@@ -59,7 +59,7 @@ func (r *record) hadElsewhere(c *statev1.Step) (did effect) {
 func (s *Shard) contradicts(rec *record, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.instance()
 	r, major := o.GetReading(), o.GetPosition().GetMajor()
-	if in == nil || r == nil || o.GetPosition().GetGlobal() || o.GetMode() == statev1.Observation_MODE_BEGINS || in.history.len() == 0 {
+	if in == nil || r == nil || o.GetPosition().GetGlobal() || o.GetMode() == statev1.Observation_MODE_BEGINS || o.GetOnce() != nil || in.history.len() == 0 {
 		return false
 	}
 	i := rec.positions.index(o.GetPosition().GetSource())

@@ -36,7 +36,7 @@ var steering = []protoreflect.Name{"namespace", "id", "request_id", "incarnation
 // observing has the fields that observeAlong tests. Some of them exclude each other.
 var observing = []protoreflect.Name{
 	"from_state", "position", "spec", "adopt", "skip_unknown", "begins", "snapshot", "resync", "forget", "spec_version", "meta", "event_clock", "min_catalog_index",
-	"reading",
+	"reading", "past", "once", "links",
 }
 
 // renamed has the fields that a history calls otherwise.
@@ -164,13 +164,24 @@ func observeAlong(ctx context.Context, t *testing.T, c *client.Client, id string
 	if got, err := c.Get(ctx, read.Id); err != nil || got.Instance.Positions[0].Minor != 255 {
 		t.Errorf("%s lost reading: %v, %v", id, got, err)
 	}
+	// The past has the key of the step, so that is no step. It adds its links all the same.
+	for _, r := range []*spexv1.TransitionRequest{
+		{SkipUnknown: true, Position: at(4), Past: &typesv1.Past{Actions: []string{"ring"}, Steps: []*typesv1.PastStep{{Action: "ring", Once: 1 << 63}}}},
+		{Action: "ring", Position: at(5), Once: &typesv1.Once{Key: 1 << 63}, Links: []string{"other"}},
+	} {
+		r.Namespace, r.Id = "namespace", id
+		if d := send(r); d != nil {
+			t.Fatalf("%s: %v", id, d)
+		}
+	}
 	h, err := c.HistoryPage(ctx, id, "")
 	noError(t, err)
 	var kinds []string
 	for _, s := range h.Steps {
 		kinds = append(kinds, strings.TrimPrefix(s.Kind.String(), "STEP_KIND_"))
 	}
-	if in := h.Instance; fmt.Sprint(kinds) != "[ADOPTED RESYNCED MISSED UNSPECIFIED]" || !in.Adopted || in.Meta["k"] != "v" || len(in.Positions) != 1 || !proto.Equal(in.Positions[0], at(3)) {
+	if in := h.Instance; fmt.Sprint(kinds) != "[ADOPTED RESYNCED MISSED UNSPECIFIED]" || !in.Adopted || in.Meta["k"] != "v" || len(in.Positions) != 1 || !proto.Equal(in.Positions[0], at(5)) ||
+		fmt.Sprint(in.Links) != "[other]" {
 		t.Errorf("%s lost a field: %v", id, h)
 	}
 	return h

@@ -123,6 +123,9 @@ func (c *check) emptyFilled() {
 	var all, values, empty []byte
 	for rest := reader(c.state.Totals); len(rest) > 0; {
 		n, key, old := rest.number(), rest.bytes(), reader(rest.bytes())
+		if n >= uint64(len(c.set.rules)) {
+			continue
+		}
 		r := c.set.rules[n]
 		values, empty = values[:0], empty[:0]
 		for _, t := range r.totals {
