@@ -150,6 +150,9 @@ func Way(history *spexv1.GetHistoryResponse) (*spexv1.GetModelResponse, []*spexv
 	counts := map[key]*uint64{}
 	for _, step := range slices.Backward(history.GetSteps()) {
 		k := key{step.GetFromState(), step.GetAction(), step.GetState(), step.GetConformance()}
+		if blamedForRows(step) {
+			k.conformance = conformance.OK
+		}
 		if n := counts[k]; n != nil {
 			*n++
 			continue
@@ -168,6 +171,19 @@ func Way(history *spexv1.GetHistoryResponse) (*spexv1.GetModelResponse, []*spexv
 		}
 	}
 	return model, deviations
+}
+
+// blamedForRows reports whether a step is forbidden only by findings about existing rows.
+func blamedForRows(step *spexv1.Step) bool {
+	rows := false
+	for _, f := range step.GetFindings() {
+		if f.GetKind() == typesv1.ReportKind_REPORT_KIND_RULE_BROKEN {
+			if rows = f.GetExistingRows(); !rows {
+				return false
+			}
+		}
+	}
+	return rows && step.GetVerdict() == typesv1.Verdict_VERDICT_OK
 }
 
 // byCount is a heap with the most frequent move on top.

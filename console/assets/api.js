@@ -90,6 +90,7 @@ export const api = {
   mark: body => call('POST', `${space()}/deviations:mark`, body),
   namespaces: () => call('GET', 'v1/namespaces'),
   instances: (fields, signal) => call('GET', `${space()}/instances${query(fields)}`, null, signal),
+  instance: (id, signal) => call('GET', at('instances', id), null, signal),
   counts: (fields, signal) => call('GET', `${space()}/instances:count${query(fields)}`, null, signal),
   steps: (id, fields, signal) => call('GET', `${at('instances', id)}/history${query(fields)}`, null, signal),
   status: signal => call('GET', 'v1/cluster/status', null, signal),
@@ -98,18 +99,20 @@ export const api = {
   watchPath: fields => `${space()}/reports:watch${query(fields)}`,
 };
 
-const learning = new Map(); // a version never changes
+const versions = new Map(); // a version never changes
 
-// learns reports whether a version has a model of its own, and not `model: specification`. That of a deleted one has none.
-export async function learns(spec, version, signal) {
+// aboutVersion returns whether a version has a model of its own, and not `model: specification`, and its actions that keep the
+// state. A deleted one has neither.
+export async function aboutVersion(spec, version, signal) {
   const key = JSON.stringify([settings.namespace, spec, version]);
-  if (!learning.has(key)) {
+  if (!versions.has(key)) {
     const written = await api.specification(spec, version, signal).catch(problem => {
       if (problem.status !== 404) throw problem;
     });
-    learning.set(key, Boolean(written) && written.model !== 'specification');
+    const stays = (written ? written.parts || [written] : []).flatMap(p => p.transitions.filter(t => t.in).map(t => ({ part: p === written ? '' : p.name, actions: [t.action].flat(), states: t.in })));
+    versions.set(key, { learned: Boolean(written) && written.model !== 'specification', stays });
   }
-  return learning.get(key);
+  return versions.get(key);
 }
 
 // transition returns the fields of a query that name a transition.

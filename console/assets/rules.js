@@ -1,8 +1,9 @@
 // What several pages show of rules and deadlines.
 
-import { h } from './dom.js';
+import { h, name } from './dom.js';
 import { api } from './api.js';
-import { link, mark } from './parts.js';
+import { count } from './format.js';
+import { link, mark, styleOf } from './parts.js';
 
 export const ruleLink = (spec, version, rule) => link(['specifications', spec, 'rule'], { version, name: rule });
 
@@ -17,6 +18,16 @@ const looks = {
 };
 export const styleOfWord = word => looks[word]?.[0] || '';
 export const ruleMark = (word, text = word) => word ? mark(styleOfWord(word), text, looks[word]?.[1]) : null;
+
+// violates reports whether an instance has a violation of any kind.
+export const violates = i => Boolean(styleOf(i) === 'violates' || i.lost || i.timed_out || i.broken_rules.length || i.overdue_rules.length);
+
+// findingsOf returns a line for each thing that is wrong with an instance, or was not checked.
+export const findingsOf = i => [
+  styleOf(i) && h('small', null, mark(styleOf(i))), i.lost && h('small.violates', null, count(i.lost, 'lost step')),
+  ...['broken', 'overdue', 'unchecked'].map(word => i[`${word}_rules`].length && h('small', null, ruleMark(word), ': ', name(i[`${word}_rules`].join(', ')))),
+  i.timed_out && h('small', null, ruleMark('timeout', 'overdue'), ': it has timed out'),
+].filter(Boolean);
 
 // selecting returns the expression for the instances of a version with a finding of a rule.
 export const selecting = (version, rule, word) => `spec_version == ${version} && ${JSON.stringify(rule)} in ${word}_rules`;

@@ -2,7 +2,7 @@
 // its step or its rule. A rule has this page also while it holds.
 
 import { h, name } from '../dom.js';
-import { api, learns, mayDecide, transition } from '../api.js';
+import { aboutVersion, api, mayDecide, transition } from '../api.js';
 import { many, moves, withRules } from '../charts.js';
 import { decision } from '../decision.js';
 import { course, decided, firstOf, headlineOf, kindOf, lastOf, lookOf, missing, span, stateOf, titleOf, unsettled, upgrade, worstFirst } from '../deviations.js';
@@ -43,7 +43,7 @@ export async function load(params, signal) {
   const [found, caller, { changes }, learned] = await Promise.all([
     known || rule ? api.deviations({ spec, rule, ids: known?.id, since, only_list: !rule, occurrences: listed }, signal) : first,
     api.caller(signal).catch(() => null), spec ? api.changes({ subject: spec, limit: 50 }, signal).catch(() => ({ changes: [] })) : { changes: [] },
-    known?.kind === 'step' && Number(version) && learns(spec, version, signal),
+    known?.kind === 'step' && Number(version) && aboutVersion(spec, version, signal).then(v => v.learned),
   ]);
   const d = known && found.list[0];
   return { found, d, spec, version, caller, changes, learned, ...(rule ? await loadRule(spec, found, rule, version, signal) : {}) };
@@ -54,14 +54,14 @@ const expression = text => h('code', null, name(text.trim().replace(/\s*\n\s*/g,
 
 const instances = list => table([['Instance'], ['When', 'brief']], list.slice(0, listed).map(o => ({
   key: `${o.instance} ${o.seq} ${o.time}`,
-  cells: [[h('a.main', { href: instanceLink(o.instance, o.seq) }, name(o.instance)), h('span.quiet', null, Number(o.seq) ? ` step ${o.seq}` : null),
+  cells: [[h('a.main', { href: instanceLink(o.instance, o.seq) }, name(o.instance)), h('span.quiet', null, Number(o.seq) && !o.ofRows ? ` step ${o.seq}` : null),
     o.explanation ? h('div.quiet', null, name(o.explanation)) : null], ago(o.event_time || o.time)],
 })));
 
 // aboutRule shows what a rule demands and how often it held, its violations, and where it could not be checked.
 function aboutRule({ r, versions, all, overdue }, violated = null) {
   const { rule, counts: c } = r, deadline = rule.expect.length > 0;
-  const unchecked = r.occurrences.filter(o => wordOf(o.finding) === 'unchecked').map(o => ({ ...o, seq: o.finding.seq, explanation: o.finding.explanation }));
+  const unchecked = r.occurrences.filter(o => wordOf(o.finding) === 'unchecked').map(o => ({ ...o, seq: o.finding.seq, ofRows: o.finding.existing_rows, explanation: o.finding.explanation }));
   return h('section', { 'data-key': 'rule' }, h('h2', null, 'The rule', h('small', null, `in version ${r.spec_version}`)),
     versions.length > 1 ? h('div.choice', null, versions.map(v => h('a', { href: ruleLink(v.spec, v.spec_version, rule.name), 'aria-current': v === r ? 'true' : null }, `Version ${v.spec_version}`))) : null,
     rule.description ? h('p', null, name(rule.description.trim().replace(/\s+/g, ' '))) : null,
@@ -90,7 +90,7 @@ function chart(d, periods) {
 }
 
 function newest(d) {
-  const list = d.kind === 'step' ? d.occurrences.map(o => ({ ...o, explanation: '' })) : d.occurrences;
+  const list = d.occurrences.map(o => ({ ...o, ofRows: d.existing_rows, explanation: d.kind === 'step' ? '' : o.explanation }));
   return h('section.newest', { 'data-key': 'instances' }, h('h2', null, 'Instances', h('small', null, 'the newest first')),
     list.length ? instances(list) : h('p.quiet', null, 'The cluster has no reports of it.'),
     h('p', null, h('a', { href: link(['instances'], { spec: d.spec, where: d.where }) },

@@ -4,6 +4,7 @@ import { h, name } from '../dom.js';
 import { api } from '../api.js';
 import { ago, clock, count, date, duration, moment } from '../format.js';
 import { actionName, graph } from '../graph.js';
+import { aboutLinks, linksOf, loadLinks, lookOfLinks } from '../links.js';
 import { command, deviationLink, facts, headline, instanceLink, link, mark, quoted, specLink, styleOf } from '../parts.js';
 import { ruleLink, ruleMark, styleOfWord, wordOf } from '../rules.js';
 
@@ -12,7 +13,7 @@ const page = 300;
 
 export async function load({ path, query }, signal) {
   const newest = await api.steps(path[1], { page_size: Number(query.to) || page, newest_first: true }, signal);
-  return { ...newest, steps: newest.steps.reverse() };
+  return { ...newest, steps: newest.steps.reverse(), links: await loadLinks(newest.instance, query.links, signal) };
 }
 
 const timeOf = s => Date.parse(s.event_time || s.time);
@@ -58,7 +59,15 @@ function line(spec, version, s, before, longest, here) {
       s.timed_out && !s.findings.some(f => !f.rule) ? h('div.why.timeout', null, h('b', null, 'Timed out'), ': the next step did not come in time.') : null));
 }
 
-export function view({ instance: i, steps, held, lost, first_kept_seq: first, next_page_token: older }, { path, query }) {
+// withoutRows returns a step as it is without the findings about existing rows, which are only stored with it.
+function withoutRows(s) {
+  const ofRows = s.findings.filter(f => f.existing_rows), findings = s.findings.filter(f => !f.existing_rows);
+  const explanation = ofRows.reduce((text, f) => text.replace(f.explanation, ''), s.explanation).trim();
+  return { ...s, findings, explanation, conformance: ofRows.length && !explanation && s.conformance === 'forbidden' ? 'ok' : s.conformance };
+}
+
+export function view({ instance: i, steps: stored, held, lost, links, first_kept_seq: first, next_page_token: older }, { path, query }) {
+  const steps = stored.map(withoutRows), ofRows = stored.flatMap(s => s.findings.filter(f => f.existing_rows)), rowsBreak = ofRows.some(f => wordOf(f) === 'broken');
   const odd = steps.find(s => s.conformance === i.conformance);
   const longest = Math.max(1, ...steps.map((s, n) => n ? timeOf(s) - timeOf(steps[n - 1]) : 0));
   const way = [...Map.groupBy(steps, s => JSON.stringify([s.from_state, s.action, s.state])).values()].map(list => ({
@@ -68,26 +77,31 @@ export function view({ instance: i, steps, held, lost, first_kept_seq: first, ne
   const rules = word => i[`${word}_rules`].length ? [ruleMark(word), ': ', i[`${word}_rules`].map((rule, n) => [n ? ', ' : null, toRule(i.spec, i.spec_version, rule)]), '. '] : null;
   const badges = i.timed_out || i.expected.some(e => e.overdue) ? [{ state: i.state, text: 'overdue' }] : [];
   const timedOut = i.timed_out || steps.some(s => s.timed_out), wrong = timedOut || badges.length || i.lost || i.broken_rules.length || i.overdue_rules.length;
+  const linked = lookOfLinks(links);
   const at = seq => h('a', { href: instanceLink(i.id, seq) }, `step ${seq}`);
   return h('div', null,
     h('p.crumbs', null, h('a', { href: link(['instances']) }, 'Instances'), ' / ', i.spec ? h('a', { href: specLink(i.spec, i.spec_version) }, name(i.spec)) : null),
-    headline(wrong ? 'violates' : styleOf(i) || (i.unchecked_rules.length ? 'unknown' : ''), name(i.id), [
-      styleOf(i) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.conformance === 'ok' && !wrong && !i.unchecked_rules.length ? 'Each step of its history is ok. ' : null,
+    headline(wrong || linked === 'violates' ? 'violates' : styleOf(i) || (i.unchecked_rules.length ? 'unknown' : linked), name(i.id), [
+      rowsBreak ? [mark('violates', 'Existing rows break a rule', 'Rows that were there before Spex saw them change'), '. '] : null,
+      styleOf(i) && (odd || !rowsBreak) ? [mark(styleOf(i)), odd ? [' at ', at(odd.seq)] : steps.length ? ' at an earlier step' : null, '. '] : i.conformance === 'ok' && !wrong && !i.unchecked_rules.length ? linked ? 'Its own steps are ok. ' : 'Each step of its history is ok. ' : null,
       timedOut ? [ruleMark('timeout', i.timed_out ? 'overdue' : 'timeout'), i.timed_out ? ': it has timed out. ' : ' at an earlier step. '] : null,
       ['broken', 'overdue', 'unchecked'].map(rules), i.lost ? [mark('violates', count(i.lost, 'lost step'), 'A held step could not be applied'), '. '] : null,
-      'It is in ', h('b', null, name(i.state || 'no state yet')), ', last step ', ago(steps.length ? new Date(timeOf(steps.at(-1))).toISOString() : i.updated_at), '.']),
+      'It is in ', h('b', null, name(i.state || 'no state yet')), ', last step ', ago(steps.length ? new Date(timeOf(steps.at(-1))).toISOString() : i.updated_at), '.', aboutLinks(links)]),
     !odd && i.run_violation ? h('p.explanation', null, name(i.run_violation.explanation)) : null,
     facts([[i.adopted ? 'Adopted' : 'Began', moment(steps[0]?.seq === '1' ? timeOf(steps[0]) : i.created_at)], ['Took', duration(steps.length ? timeOf(steps.at(-1)) - timeOf(steps[0]) : 0)], ['Steps', i.seq], i.deadline && [i.timed_out ? 'Timed out' : 'Times out', moment(i.deadline)],
-      ...i.positions.slice(-3).map(p => ['Read to', name(`${p.source}:${p.major}.${p.minor}`)]),
       ...Object.entries(i.meta).slice(0, 12).map(([k, v]) => [name(k), name(v)])]),
     held?.length ? h('p', null, `${count(held.length, 'step')} waits for others that have not arrived: `, held.slice(0, 5).map(heldName).flatMap((x, n) => n ? [', ', x] : [x])) : null,
     held.slice(0, 5).map(s => dataOf(s) && h('p', null, 'Held: ', h('b', null, heldName(s)), dataOf(s))),
+    ofRows.length ? h('section.existing', null, ofRows.map(f => finding(i.spec, i.spec_version, f))) : null,
     i.expected.map(e => expectation(i, e)),
     lost.map(s => h('p.why.loss', null, h('b', null, 'Lost step'), ` of ${moment(timeOf(s))}: `, name(s.explanation))),
+    linksOf(links, i.more_links, { path, query }),
     h('div.split', null, h('div', null,
       Number(first) > 1 ? h('p.quiet', null, `Steps before ${first} are no longer kept.`) : null,
       older ? h('p', null, h('a', { href: link(['instances', path[1]], { ...query, to: 1000 }) }, 'Show older steps')) : null,
       h('ol.run', null, steps.map((s, n) => line(i.spec, i.spec_version, s, steps[n - 1], longest, query.step === s.seq)))),
     h('aside', null, h('h2', null, 'Its way'), way.length ? graph(i.spec, { instance: i.id, spec_version: i.spec_version }, way, { tall: true, here: i.state, badges }) : null)),
+    i.positions.length ? h('details.quiet.positions', { 'data-key': 'positions' }, h('summary', null, 'How far its sources are read'),
+      i.positions.map(p => h('p', null, name(`${p.source}:${p.major}.${p.minor}`)))) : null,
     command(`spex instance get ${quoted(i.id)}`));
 }

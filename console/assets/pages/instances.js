@@ -2,10 +2,10 @@
 
 import { h, name } from '../dom.js';
 import { api } from '../api.js';
-import { ago, count, moment, number } from '../format.js';
-import { command, empty, headline, instanceLink, link, mark, quoted, specLink, styleOf, table } from '../parts.js';
+import { ago, moment, number } from '../format.js';
+import { command, empty, headline, instanceLink, link, quoted, specLink, styleOf, table } from '../parts.js';
 import { atLeast, byState, loadCounts, sumOf } from '../counts.js';
-import { ruleMark } from '../rules.js';
+import { findingsOf, violates } from '../rules.js';
 
 export const title = 'Instances';
 const page = 50, shownStates = 16;
@@ -60,8 +60,6 @@ function further({ instances, early, next_page_token: next, reached_time: reache
     h('a', { href: link(['instances'], { ...query, after: next }) }, full ? 'Next page' : 'Search further'));
 }
 
-const findings = i => ['broken', 'overdue', 'unchecked'].map(word => i[`${word}_rules`].length ? h('small', null, ruleMark(word), ': ', name(i[`${word}_rules`].join(', '))) : null);
-
 export function view(data, { query }) {
   const { instances, specs, counts, failures, next_page_token: next } = data, byID = query.by === 'id';
   const flag = (text, key) => filter(query, counts, text, key, '1');
@@ -75,9 +73,8 @@ export function view(data, { query }) {
     h('form.expression', { onsubmit: e => { e.preventDefault(); location.hash = link(['instances'], { ...query, after: '', where: expression.value }).slice(1); } }, expression, h('button', null, 'Filter')),
     failures?.length ? h('p.violates', null, `${failures.length} shards do not answer: their instances are missing here.`) : null,
     instances.length ? table([['Instance'], ['State'], ['Specification', 'wide'], ['Steps', 'number'], ['Began', 'wide'], ['Last step']], instances.map(i => ({
-      key: i.id, class: styleOf(i) || i.lost || i.timed_out || i.broken_rules.length || i.overdue_rules.length ? 'odd' : '',
-      cells: [[h('a.main', { href: instanceLink(i.id) }, name(i.id)), styleOf(i) ? h('small', null, mark(styleOf(i))) : null, i.lost ? h('small.violates', null, count(i.lost, 'lost step')) : null, findings(i),
-        i.timed_out ? h('small', null, ruleMark('timeout', 'overdue'), ': it has timed out') : null],
+      key: i.id, class: styleOf(i) || violates(i) ? 'odd' : '',
+      cells: [[h('a.main', { href: instanceLink(i.id) }, name(i.id)), findingsOf(i)],
         i.state ? name(i.state) : h('i', null, 'waits to begin'), i.spec ? h('a', { href: specLink(i.spec) }, name(i.spec)) : '', i.seq, moment(i.created_at), ago(i.updated_at)],
     }))) : next || query.after ? h('p', null, 'None on this page.') : flags ? empty('No instance matches', 'Remove a filter, or ', h('a', { href: link(['instances']) }, 'show all'), '.')
       : empty('No instance yet', h('code', null, `spex instance init ${specs.length ? quoted(specs[0].name) : 'order'} order-1`), ' begins one.'),

@@ -1,7 +1,7 @@
 // Where the traffic of a specification goes, what never happened, and what deviates.
 
 import { h, name } from '../dom.js';
-import { api, learns } from '../api.js';
+import { aboutVersion, api } from '../api.js';
 import { count, number } from '../format.js';
 import { graph, keyOf, legend } from '../graph.js';
 import { many, moves, withRules } from '../charts.js';
@@ -20,14 +20,14 @@ export async function load({ path, query }, signal) {
     api.changes({ subject: spec, limit: 20 }, signal).catch(() => ({ changes: [] })), loadCounts(spec, signal),
   ]);
   // The state of a deviation is about all versions, and a list that is cut may lack those of rules.
-  const [found, ofRules, learned] = await Promise.all([
+  const [found, ofRules, { learned, stays }] = await Promise.all([
     query.version ? api.deviations({ ...asked, only_list: true }, signal) : steps,
     query.version || steps.list_truncated ? api.deviations({ ...asked, only_list: true, kinds: ['rule_broken', 'rule_overdue'] }, signal) : steps,
-    learns(spec, model.info.spec_version, signal),
+    aboutVersion(spec, model.info.spec_version, signal),
   ]);
   const own = list => list.filter(one => one.spec_version === model.info.spec_version);
   return {
-    model, learned, found, counts, changes: changes.changes, rules: own(steps.rules), deviations: own(steps.deviations), violated: (ofRules.list || []).filter(d => unsettled.includes(d.state)),
+    model, learned, stays, found, counts, changes: changes.changes, rules: own(steps.rules), deviations: own(steps.deviations), violated: (ofRules.list || []).filter(d => unsettled.includes(d.state)),
   };
 }
 
@@ -37,6 +37,9 @@ const item = (href, content, n, sign = null) => h('li', { 'data-key': href + con
 
 const ruleItem = r => item(ruleLink(r.spec, r.spec_version, r.rule.name), h('b', null, name(r.rule.name)),
   [[r.counts.passed, 'passed'], [violations(r), r.rule.expect.length ? 'overdue' : 'broken'], [r.counts.unchecked, 'unchecked']].filter(([n], i) => !i || Number(n)).map(([n, word]) => `${number(n)} ${word}`).join(', '));
+
+const stayItem = ({ part, actions, states }) => item('', h('span.step', null, h('b', null, name(actions.join(', '))),
+  ' in ', states === 'any' ? 'any state' : name(states.join(', ')), part ? [' of ', name(part)] : null), '');
 
 function listed(heading, items, open, total = items.length) {
   return total === 0 ? null : h('details', { 'data-key': heading, open }, h('summary', null, heading, h('small', null, number(total))), h('ul.steps', null, items.slice(0, 200)),
@@ -49,9 +52,10 @@ const sentence = {
   deviations: g => `The deviations, how instances get there, and what follows most often: ${g.shown} of ${g.total} kinds of steps. Double-click a place to enlarge it.`,
 };
 
-export function view({ model, learned, found, rules, violated, counts, deviations, changes }, { path, query }) {
+export function view({ model, learned, stays, found, rules, violated, counts, deviations, changes }, { path, query }) {
   const spec = path[1], { info } = model;
-  const all = withRules(moves(model, deviations), rules, violated);
+  const undrawn = m => m.mark === 'never' && m.from === m.to && stays.some(s => s.actions.includes(m.action)); // as the server leaves them out
+  const all = withRules(moves(model, deviations), rules, violated).filter(m => !undrawn(m));
   const views = all.length > many;
   const mode = views ? query.view || 'main' : 'all';
   const fields = { spec_version: info.spec_version, view: { main: 'GRAPH_VIEW_MAIN', deviations: 'GRAPH_VIEW_DEVIATIONS' }[mode] };
@@ -76,6 +80,7 @@ export function view({ model, learned, found, rules, violated, counts, deviation
         listed('Deviations', list.map(d => item(linkTo(d), titleOf(d), number(d.count), stateOf(d))), true, s ? s.back + s.open + s.known + s.fixed : 0),
         spots.length ? h('details', { 'data-key': 'blind', open: true }, h('summary', null, 'Not checked', h('small', null, number(spots.length))), blindSpots(spots, false)) : null,
         listed('Rules', rules.map(ruleItem), true),
+        listed('Keeps the state', stays.map(stayItem), true),
         listed('Never happened', unseen.map(t => item('', step(t), '')), false),
         listed('Happened', all.filter(m => !m.mark).sort((a, b) => b.count - a.count).map(m => item('', step(m), number(m.count))), !deviations.length),
         h('details', { 'data-key': 'changes' }, h('summary', null, 'Who changed what'), changes.length ? h('ul.changes', null, changes.map(c => change(c, false))) : h('p.quiet', null, 'Nothing yet.')),
