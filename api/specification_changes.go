@@ -100,6 +100,9 @@ func ruleInWords(r spec.Rule) string {
 	if len(r.Per) > 0 {
 		words += ", per " + strings.Join(r.Per, " and ") + ","
 	}
+	if r.When != "" {
+		words = strings.TrimSuffix(words, ",") + ", when " + strings.ReplaceAll(r.When, "\n", " ") + ","
+	}
 	if r.Require != "" {
 		words += " requires "
 	} else {

@@ -18,6 +18,8 @@ func requireFeatures(ctx context.Context, ep *endpoint, s *typesv1.Specification
 	level, fields := uint32(feature.Introduce), "model: specification and on_error.coverage_gap"
 	if len(s.GetStays()) > 0 || slices.ContainsFunc(s.GetParts(), func(p *typesv1.SpecificationPart) bool { return len(p.GetStays()) > 0 }) {
 		level, fields = feature.Stays, "transitions with 'in'"
+	} else if slices.ContainsFunc(s.GetRules(), func(r *typesv1.Rule) bool { return r.GetWhen() != "" }) {
+		level, fields = feature.When, "rules with 'when'"
 	} else if len(s.GetRules())+len(s.GetData())+len(s.GetTimeouts())+len(s.GetDescription()) > 0 || s.GetErrorPolicy().GetRule() != 0 {
 		level, fields = feature.Rules, "rules, data, timeouts, description and on_error.rule"
 	} else if s.GetFirstModel() <= typesv1.FirstModel_FIRST_MODEL_LEARNED && s.GetErrorPolicy().GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {

@@ -117,10 +117,24 @@ type comparison struct {
 	undecided bool
 	// reinferred is set if a step of the instance that names only its state would get other actions.
 	reinferred bool
+	// diverted is set if a step of the instance would lead to another state.
+	diverted bool
 }
 
-// SameRule reports whether a rule is unchanged, and would see the same actions.
-func (c *comparison) SameRule(name string) bool { return !c.reinferred && c.Change.SameRule(name) }
+// SameRule reports whether a rule is unchanged, and would see the same actions and states.
+func (c *comparison) SameRule(name string) bool {
+	return !c.reinferred && c.Change.SameRule(name) && !(c.diverted && c.now.spec.ruleSet.ReadsState(name))
+}
+
+// diverted reports whether a step leads to another state in the replay.
+func diverted(old, replay *InstanceView) bool {
+	for seq := old.FirstKept; seq <= old.Seq; seq++ {
+		if replay.history.has(seq) && replay.history.at(seq).t.To != old.history.at(seq).t.To {
+			return true
+		}
+	}
+	return false
+}
 
 // reinferred reports whether a step that names only its state may have had other actions in the replay.
 func reinferred(old, replay *InstanceView) bool {
@@ -138,8 +152,9 @@ func reinferred(old, replay *InstanceView) bool {
 // compare adds the differences between a stored history and its replay.
 func (t *Trial) compare(res *Tried, old, replay *InstanceView) {
 	again := t.spec.ruleSet.Len() > 0 && reinferred(old, replay)
+	elsewhere := t.spec.ruleSet.Len() > 0 && diverted(old, replay)
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
-		c := comparison{was: judgedAt(old, seq), now: judgedAt(replay, seq), reinferred: again}
+		c := comparison{was: judgedAt(old, seq), now: judgedAt(replay, seq), reinferred: again, diverted: elsewhere}
 		c.Change = t.changes.of(c.was.spec, t.spec)
 		// A learned model relies on the run, which proves little without its beginning, and nothing after its first violation.
 		c.conformance(!t.shard.looksUp(t.spec) && (res.Cut || replay.trail.foundBy(seq-1) != nil))

@@ -107,3 +107,6 @@ const maxTrialReports = 256
 func (t *Trial) Tallies() []*statev1.Tally {
 	return t.shard.Tallies(t.spec.key, false, time.Unix(0, t.shard.now))
 }
+
+// Passed returns how many steps have fulfilled the rule at a position, or met its deadline.
+func (t *Trial) Passed(rule int) uint64 { return t.spec.ruleCounts[rule].GetPassed() }

@@ -30,6 +30,9 @@ type Rule struct {
 	Expect []string
 	// Within is a duration such as 5m, or an expression that gives one.
 	Within string
+	// When, unless it is empty, is a condition. A step for which it is false need not fulfil Require, and opens no deadline. It
+	// still closes deadlines, and counts in totals.
+	When string
 }
 
 // Actions returns the actions of the transitions and of the parts, sorted.
@@ -61,6 +64,7 @@ func (s *Specification) normalizeRules() {
 	for i := range s.Rules {
 		r := &s.Rules[i]
 		r.Description, r.Require, r.Within = strings.TrimSpace(r.Description), strings.TrimSpace(r.Require), strings.TrimSpace(r.Within)
+		r.When = strings.TrimSpace(r.When)
 		if d, err := ParseDuration(r.Within); err == nil {
 			r.Within = formatDuration(d)
 		}
@@ -159,6 +163,7 @@ func (s *Specification) validateRules() error {
 		if err := cmp.Or(
 			checkText(at+".name", r.Name, MaxNameBytes),
 			checkLongText(at+".description", r.Description),
+			checkLongText(at+".when", r.When),
 			checkLongText(at+".require", r.Require),
 			checkLongText(at+".within", r.Within),
 			r.checkForm(at),

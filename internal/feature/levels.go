@@ -111,6 +111,8 @@ const (
 	Past = 9
 	// Stays: a specification can have actions that keep the state.
 	Stays = 9
+	// When: a rule can have a condition for the steps that it applies to, and its expressions can read the state.
+	When = 9
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
@@ -119,6 +121,7 @@ var operations = map[string]uint32{
 	"const": Rules, "data": Rules, "meta": Rules, "time": Rules, "count": Rules, "sum": Rules, "last": Rules, "last_time": Rules,
 	"has": Rules, "!": Rules, "neg": Rules, "in": Rules, "+": Rules, "-": Rules,
 	"==": Rules, "!=": Rules, "<": Rules, "<=": Rules, ">": Rules, ">=": Rules, "&&": Rules, "||": Rules,
+	"when": When, "state": When,
 }
 
 // Operations returns the operands and operators of compiled rules, each with the level at which it begins.

@@ -1,7 +1,6 @@
 package logcheck
 
 import (
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -48,14 +47,11 @@ func (s *Summary) List() *spexv1.ListDeviationsResponse {
 	} else {
 		f.Checked[0].Steps = max(f.Checked[0].Steps, 1) // a beginning is one, also without an event
 	}
-	taken, left := map[string]uint64{}, map[Kind]int64{Forbidden: s.Findings[Forbidden], Timeout: s.Findings[Timeout]}
-	for t, n := range s.traffic {
-		taken[t.Action] += n
-	}
+	left := map[Kind]int64{Forbidden: s.Findings[Forbidden], Timeout: s.Findings[Timeout]}
 	add := func(example *Finding, n int64) {
 		d := triage.Part(s.keyOf(example))
 		if d.Count = uint64(n); example.Kind == Forbidden {
-			d.Conformance, taken[example.Step.Action] = conformance.Forbidden, taken[example.Step.Action]+d.Count
+			d.Conformance = conformance.Forbidden
 		}
 		f.Parts = append(f.Parts, d)
 	}
@@ -77,13 +73,7 @@ func (s *Summary) List() *spexv1.ListDeviationsResponse {
 			}
 			return 0
 		}
-		c := &typesv1.RuleCounts{Broken: found(Broken), Overdue: found(Overdue), Unchecked: found(Unchecked)}
-		for action, n := range taken {
-			if slices.Contains(r.GetActions(), action) {
-				c.Passed += n
-			}
-		}
-		c.Passed -= min(c.Passed, c.Broken+c.Overdue+c.Unchecked)
+		c := &typesv1.RuleCounts{Passed: s.passed[r.GetName()], Broken: found(Broken), Overdue: found(Overdue), Unchecked: found(Unchecked)}
 		f.Rules = append(f.Rules, &spexv1.RuleInfo{Spec: def.GetName(), SpecVersion: 1, Rule: r, Counts: c})
 	}
 	resp := &spexv1.ListDeviationsResponse{}

@@ -41,6 +41,8 @@ type Summary struct {
 	groups  map[groupKey]*Group
 	// traffic counts the transitions that the model has.
 	traffic map[model.Transition]uint64
+	// passed counts the steps that fulfilled each rule, by its name.
+	passed map[string]uint64
 }
 
 // Group has the findings of one kind about one transition, rule or state.
@@ -72,7 +74,7 @@ func keyOf(f *Finding) groupKey {
 }
 
 func newSummary(r *Reading) *Summary {
-	return &Summary{Findings: map[Kind]int64{}, reading: r, groups: map[groupKey]*Group{}, traffic: map[model.Transition]uint64{}}
+	return &Summary{Findings: map[Kind]int64{}, reading: r, groups: map[groupKey]*Group{}, traffic: map[model.Transition]uint64{}, passed: map[string]uint64{}}
 }
 
 func oneIf(b bool) int64 {
@@ -140,6 +142,9 @@ func (s *Summary) finish(judges []*Judge) {
 	for _, j := range judges {
 		for _, t := range j.trial.Tallies() {
 			s.traffic[transitionOf(t.GetTransition())] += t.GetCount()
+		}
+		for i, r := range s.reading.def.GetRules() {
+			s.passed[r.GetName()] += j.trial.Passed(i)
 		}
 	}
 }

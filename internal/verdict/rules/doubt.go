@@ -27,6 +27,9 @@ func (c *check) doubt() (certain []use) {
 			some.triggers, some.closes, some.counts = some.triggers || u.triggers, some.closes || u.closes, some.counts || u.counts
 			all.triggers, all.closes = all.triggers && u.triggers, all.closes && u.closes
 		}
+		if c.Gap == nil && r.exempts(c.Step, ofStep) || r.exempts(c.Step, ofInstance) {
+			some.triggers, all.triggers = false, false
+		}
 		if all.counts = false; some == all && c.Gap == nil {
 			if some.triggers || some.closes {
 				certain = append(certain, some)

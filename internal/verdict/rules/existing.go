@@ -68,6 +68,9 @@ func (c *check) checkAction(r *rule, action string) (why *cause) {
 		}
 		c.at(row)
 		key, unknown := c.key(r)
+		if unknown != nil && r.exempts(c.Step, ofStep) {
+			continue
+		}
 		if why = cmp.Or(why, unknown); unknown != nil {
 			continue
 		}
@@ -100,8 +103,8 @@ type group struct {
 func (g group) blame() (blamed int, why *cause) {
 	lastBreaks := true
 	for i, row := range g.rows {
-		breaks := func(own, others bool) bool { return g.rule.run(g.Step, g.before(i, own, others)) == truth(false) }
-		v := g.rule.run(g.Step, g.before(i, true, true))
+		breaks := func(own, others bool) bool { return g.rule.holds(g.Step, g.before(i, own, others)) == truth(false) }
+		v := g.rule.holds(g.Step, g.before(i, true, true))
 		asLast := v == truth(false) && breaks(true, false)
 		if asLast && breaks(false, true) && breaks(false, false) {
 			return i, nil

@@ -48,7 +48,7 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 			f.Explanation = fmt.Sprintf("Existing rows of %q for %q break rule %s", id, f.Action, name)
 		}
 		if filled, ok := r.withValues(f.Values); ok {
-			f.Explanation += fmt.Sprintf(", which requires %s: %s is false", strings.Join(strings.Fields(r.Require), " "), filled)
+			f.Explanation += fmt.Sprintf(", which requires %s%s: %s is false", strings.Join(strings.Fields(r.Require), " "), r.condition(), filled)
 		}
 		f.Explanation += "."
 	}
@@ -67,6 +67,14 @@ func (r *rule) forKey(key []string) string {
 		parts[i] = fmt.Sprintf("%s %q", r.Per[i], v)
 	}
 	return " for " + strings.Join(parts, " and ")
+}
+
+// condition returns when as the end of a sentence, or "".
+func (r *rule) condition() string {
+	if r.GetWhen() == "" {
+		return ""
+	}
+	return " when " + strings.Join(strings.Fields(r.When), " ")
 }
 
 func noneCame(actions []string) string {
@@ -114,6 +122,8 @@ func whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history."
 	case pastTime:
 		return fmt.Sprintf("the existing rows for %q do not tell when they happened, or which was the last. Give them an event time.", f.Field)
+	case pastState:
+		return "the rule reads the state after a step, which a row does not tell. Later steps are checked."
 	case ambiguous:
 		return fmt.Sprintf("step %d may have had one of these actions: %s. Send its action and its old state.", f.Seq, f.Text)
 	case unseen:

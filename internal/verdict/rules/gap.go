@@ -27,7 +27,8 @@ func (c *check) bridge() {
 		} else if !c.WholePast && !c.Stays || r.counts(c.Gap) {
 			c.state.Incomplete |= r.bit()
 		}
-		if c.Ahead != nil && slices.ContainsFunc(r.Actions, c.Gap) && slices.ContainsFunc(r.Expect, c.Ahead) && c.deadline(r.index, "") < 0 {
+		if c.Ahead != nil && slices.ContainsFunc(r.Actions, c.Gap) && slices.ContainsFunc(r.Expect, c.Ahead) && c.deadline(r.index, "") < 0 &&
+			!r.exempts(c.Step, ofInstance) {
 			c.uncheck(r, &cause{reason: unseen})
 		}
 	}

@@ -14,7 +14,8 @@ import (
 
 // program is an expression in postfix order. It has no jumps, so its cost is bounded by its length.
 type program struct {
-	code []instruction
+	// code is require or within. when is empty for a rule without that condition.
+	code, when []instruction
 	// totals has each distinct operand that depends on earlier steps.
 	totals []*typesv1.Instruction
 }
@@ -31,6 +32,7 @@ type instruction struct {
 // operandCounts has every operator; see typesv1.Instruction.
 var operandCounts = map[string]int{
 	"has": 1, "!": 1, "neg": 1, "in": 1, "+": 2, "-": 2, "==": 2, "!=": 2, "<": 2, "<=": 2, ">": 2, ">=": 2, "&&": 2, "||": 2,
+	"when": 2,
 }
 
 // Unreadable returns what this build does not know in the programs of rules, or "" if it can run them. A build that knows
@@ -60,15 +62,20 @@ func Level(r *typesv1.Rule) uint32 {
 
 // load prepares stored instructions. It returns an empty program if the compiler of this build cannot have made them.
 func load(code []*typesv1.Instruction) (p program) {
-	depth := 0
-	for _, c := range code {
+	depth, second := 0, 0 // second is where the second operand of the last operator begins
+	for i, c := range code {
+		if depth == 1 {
+			second = i
+		}
 		in := instruction{Instruction: c, operands: operandCounts[c.GetOp()]}
 		valid := in.operands > 0 && in.operands <= depth
 		switch c.GetOp() {
 		case "const":
 			valid = len(c.Literals) == 1
-		case "data", "meta", "time":
+		case "data", "meta", "time", "state":
 			valid = true
+		case "when":
+			valid = valid && i == len(code)-1
 		case "count", "sum", "last", "last_time":
 			if in.total, valid = slices.IndexFunc(p.totals, func(t *typesv1.Instruction) bool { return proto.Equal(t, c) }), true; in.total < 0 {
 				in.total, p.totals = len(p.totals), append(p.totals, c)
@@ -86,20 +93,30 @@ func load(code []*typesv1.Instruction) (p program) {
 	if depth != 1 {
 		return program{}
 	}
+	if last := len(code) - 1; code[last].GetOp() == "when" {
+		p.when, p.code = p.code[:second], p.code[second:last]
+	}
 	return p
 }
 
-// run returns the result of the program for a step, given the totals of the steps before it.
+// run returns the value of require or within for a step, given the totals of the steps before it.
 func (p *program) run(st *Step, totals []value) value {
-	if len(p.code) == 0 {
+	return evaluate(p.code, st, totals, nil)
+}
+
+// evaluate returns the value of an expression. Unless known is nil, it has the only names that have a value.
+func evaluate(code []instruction, st *Step, totals []value, known []string) value {
+	if len(code) == 0 {
 		return value{unknown: &cause{}}
 	}
 	stack := make([]value, 0, 6)
-	for i := range p.code {
-		switch in, top := &p.code[i], len(stack)-1; in.operands {
-		case 0:
+	for i := range code {
+		switch in, top := &code[i], len(stack)-1; {
+		case in.operands == 0 && known != nil && in.Op != "const" && !slices.Contains(known, in.Op):
+			stack = append(stack, value{unknown: &cause{reason: unseen}})
+		case in.operands == 0:
 			stack = append(stack, in.operand(st, totals))
-		case 1:
+		case in.operands == 1:
 			stack[top] = in.unary(stack[top])
 		default:
 			stack[top-1], stack = combine(in.Op, stack[top-1], stack[top]), stack[:top]
@@ -118,6 +135,8 @@ func (in *instruction) operand(st *Step, totals []value) value {
 		return st.meta(in.Field, in.Type)
 	case "time":
 		return st.timeValue()
+	case "state":
+		return st.stateValue()
 	}
 	return totals[in.total]
 }

@@ -272,6 +272,9 @@ func (c *check) uncheck(r *rule, why *cause) {
 func (c *check) apply(u use) *cause {
 	key, why := c.key(u.rule)
 	if why != nil {
+		if !u.counts && !u.closes && u.exempts(c.Step, ofStep) {
+			return nil
+		}
 		if u.counts {
 			c.state.Incomplete |= u.bit()
 		}
@@ -289,17 +292,26 @@ func (c *check) apply(u use) *cause {
 	}
 	totals, known := c.totals(make([]value, 0, 4), u.rule, e)
 	found := len(c.findings)
-	switch {
-	case !u.triggers:
-	case len(u.Expect) > 0:
-		why = c.open(u.index, key, u.run(c.Step, c.readable(u.rule, totals)))
-	default:
-		why = c.require(u.rule, key, c.readable(u.rule, totals))
+	if u.triggers {
+		why = c.trigger(u.rule, key, c.readable(u.rule, totals))
 	}
 	if u.counts && known && !c.add(u.rule, key, e, totals) && why == nil && len(c.findings) == found {
 		return &cause{reason: overLimit}
 	}
 	return why
+}
+
+// trigger checks a step with an action of a rule, or opens its deadline. It returns why it cannot, or nil.
+func (c *check) trigger(r *rule, key string, totals []value) *cause {
+	switch selected := r.selects(c.Step, totals); {
+	case selected == truth(false):
+		return nil
+	case selected.unknown != nil:
+		return selected.unknown
+	case len(r.Expect) > 0:
+		return c.open(r.index, key, r.run(c.Step, totals))
+	}
+	return c.require(r, key, totals)
 }
 
 func (c *check) require(r *rule, key string, totals []value) *cause {

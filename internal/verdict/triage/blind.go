@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -137,7 +138,11 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 			add(Learning, c.Spec, 0, "Its model still learns, and takes most steps for right: see 'spex model seal'.")
 		}
 		for _, r := range newest.Definition.GetRules() {
-			if c.LastStepTime != nil && !f.ran(c.Spec, r) {
+			switch {
+			case c.LastStepTime == nil || f.ran(c.Spec, r):
+			case r.GetWhen() != "":
+				add(RuleNeverRan, c.Spec, 0, "Rule %q has decided nothing yet. It applies only when %s.", r.GetName(), strings.Join(strings.Fields(r.GetWhen()), " ")).Rule = r.GetName()
+			default:
 				add(RuleNeverRan, c.Spec, 0, "Rule %q has decided nothing yet.", r.GetName()).Rule = r.GetName()
 			}
 		}
@@ -159,7 +164,7 @@ func (f Findings) ran(spec string, r *typesv1.Rule) bool {
 }
 
 func sameRule(a, b *typesv1.Rule) bool {
-	return a.GetName() == b.GetName() && a.GetRequire() == b.GetRequire() && a.GetWithin() == b.GetWithin() &&
+	return a.GetName() == b.GetName() && a.GetRequire() == b.GetRequire() && a.GetWithin() == b.GetWithin() && a.GetWhen() == b.GetWhen() &&
 		slices.Equal(a.GetActions(), b.GetActions()) && slices.Equal(a.GetExpect(), b.GetExpect()) && slices.Equal(a.GetPer(), b.GetPer())
 }
 

@@ -70,6 +70,11 @@ func programs(s *spec.Specification) (list [][]*typesv1.Instruction, err error) 
 	actions := s.Actions()
 	for i, r := range s.Rules {
 		c := compiler{rule: r.Name, fields: s.Data, actions: actions, atInit: slices.Contains(r.Actions, spec.Initialisation)}
+		if r.When != "" {
+			if err := c.compile(fmt.Sprintf("rules[%d].when", i), r.When, boolean, `write a condition, such as state == "active"`); err != nil {
+				return nil, err
+			}
+		}
 		if r.Require != "" {
 			err = c.compile(fmt.Sprintf("rules[%d].require", i), r.Require, boolean, "write a condition, such as data.amount > 0")
 		} else if d, _ := spec.ParseDuration(r.Within); d > 0 {
@@ -80,12 +85,15 @@ func programs(s *spec.Specification) (list [][]*typesv1.Instruction, err error) 
 		if err != nil {
 			return nil, err
 		}
+		if r.When != "" {
+			c.emit(&typesv1.Instruction{Op: "when"})
+		}
 		list = append(list, c.code)
 	}
 	return list, nil
 }
 
-// compiler compiles one expression.
+// compiler compiles the expressions of one rule.
 type compiler struct {
 	fields  map[string]dataType
 	actions []string
@@ -101,7 +109,7 @@ type compiler struct {
 }
 
 func (c *compiler) compile(path, source string, want dataType, hint string) error {
-	c.path, c.source = path, source
+	c.path, c.source, c.nodes = path, source, 0
 	// Without macros, has is an ordinary call, and takes data["a b"] too.
 	p, err := parser.NewParser(parser.EnableVariadicOperatorASTs(true), parser.EnablePrattParser(true))
 	if err != nil {

@@ -132,25 +132,41 @@ func TestLint(t *testing.T) {
 	const base = "name: s\ntransitions: [[new, pay, paid], [paid, remind, paid], [paid, ship, sent], [paid, cancel, gone]]\n"
 	rule := func(fields string) string { return base + "rules: [{name: r, " + fields + "}]\n" }
 	for text, want := range map[string]string{
-		rule("action: ship, require: time > last.pay.time"):                         "",
-		rule("action: ship, require: time > last.remind.time"):                      "LAST_WITHOUT_STEP",
-		rule("action: remind, require: time > last.remind.time"):                    "LAST_WITHOUT_STEP",
-		rule("action: ship, require: count.remind == 0 || time > last.remind.time"): "",
-		rule("action: ship, require: has(last.remind.time)"):                        "",
-		rule("action: pay, require: sum.pay.n <= 9") + "data: {n: number}":          "SUM_WITHOUT_OWN_STEP",
-		rule("action: pay, require: sum.pay.n + data.n <= 9") + "data: {n: number}": "",
-		rule("action: remind, require: count.remind <= 1"):                          "COUNT_ALLOWS_TWO",
-		rule("action: ship, require: count.remind <= 1"):                            "",
-		rule("action: ship, require: 1 < 2"):                                        "CONSTANT_RULE",
-		rule("action: ship, per: k, require: data.k") + "data: {k: bool}":           "PER_WITHOUT_TOTALS",
-		rule("action: __initialisation__, expect: [ship, cancel], within: 1d"):      "",
-		rule("action: pay, expect: ship, within: 1d"):                               "DEADLINE_STAYS_OPEN",
-		rule("action: ship, expect: pay, within: 1d"):                               "DEADLINE_NEVER_MET",
-		base + "data: {k: text}":                                                    "UNUSED_FIELD",
-		base + "timeouts: {piad: 1m}":                                               "UNKNOWN_STATE",
-		base + "timeouts: {paid: 1m, sent: 1m, gone: none}":                         "TIMEOUT_IN_FINAL_STATE",
-		"name: s\ntransitions: [['*', reset, a], [a, go, b]]":                       "STAR_IS_A_STATE",
-		"name: s\ntransitions: [[a, go, '*'], ['*', go, b]]":                        "",
+		rule("action: ship, require: time > last.pay.time"):                                    "",
+		rule("action: ship, require: time > last.remind.time"):                                 "LAST_WITHOUT_STEP",
+		rule("action: remind, require: time > last.remind.time"):                               "LAST_WITHOUT_STEP",
+		rule("action: ship, require: count.remind == 0 || time > last.remind.time"):            "",
+		rule("action: ship, require: has(last.remind.time)"):                                   "",
+		rule("action: pay, require: sum.pay.n <= 9") + "data: {n: number}":                     "SUM_WITHOUT_OWN_STEP",
+		rule("action: pay, require: sum.pay.n + data.n <= 9") + "data: {n: number}":            "",
+		rule("action: remind, require: count.remind <= 1"):                                     "COUNT_ALLOWS_TWO",
+		rule("action: ship, require: count.remind <= 1"):                                       "",
+		rule("action: ship, require: 1 < 2"):                                                   "CONSTANT_RULE",
+		rule("action: ship, per: k, require: data.k") + "data: {k: bool}":                      "PER_WITHOUT_TOTALS",
+		rule("action: __initialisation__, expect: [ship, cancel], within: 1d"):                 "",
+		rule("action: pay, expect: ship, within: 1d"):                                          "DEADLINE_STAYS_OPEN",
+		rule("action: ship, expect: pay, within: 1d"):                                          "DEADLINE_NEVER_MET",
+		rule("action: [pay, remind], expect: [remind, ship, cancel], within: 1d"):              "",
+		rule("action: [pay, remind], expect: remind, within: 1d"):                              "DEADLINE_ENDLESS",
+		rule("action: [pay, ship], expect: [ship, cancel], within: 1d"):                        "DEADLINE_ENDLESS",
+		rule("action: [pay, ship], when: state != 'sent', expect: [ship, cancel], within: 1d"): "",
+		rule("action: remind, when: count.remind < 3, expect: remind, within: 1d"):             "DEADLINE_STAYS_OPEN",
+		rule("action: pay, when: time > last.remind.time, expect: [ship, cancel], within: 1d"): "LAST_WITHOUT_STEP",
+		rule("action: [pay, ship], when: state == 'sent', require: time > last.pay.time"):      "",
+		rule("action: [pay, ship], when: state == 'paid', require: time > last.pay.time"):      "LAST_WITHOUT_STEP",
+		rule("action: ship, when: count.remind > 0, require: time > last.remind.time"):         "",
+		rule("action: ship, when: state == 'paid', require: count.pay == 1"):                   "WHEN_NEVER_TRUE",
+		rule("action: ship, when: 1 > 2, expect: pay, within: 1d"):                             "WHEN_NEVER_TRUE",
+		rule("action: ship, when: state == 'snet', require: count.pay == 1"):                   "UNKNOWN_STATE",
+		rule("action: ship, require: '\"snet\" != state'"):                                     "UNKNOWN_STATE",
+		rule("action: ship, require: 'state in [\"sent\", \"lost\"]'"):                         "UNKNOWN_STATE",
+		rule("action: ship, require: state == 'sent'"):                                         "",
+		rule("action: ship, when: data.k, require: count.pay == 1") + "data: {k: bool}":        "",
+		base + "data: {k: text}":                              "UNUSED_FIELD",
+		base + "timeouts: {piad: 1m}":                         "UNKNOWN_STATE",
+		base + "timeouts: {paid: 1m, sent: 1m, gone: none}":   "TIMEOUT_IN_FINAL_STATE",
+		"name: s\ntransitions: [['*', reset, a], [a, go, b]]": "STAR_IS_A_STATE",
+		"name: s\ntransitions: [[a, go, '*'], ['*', go, b]]":  "",
 	} {
 		s, err := Parse("s", []byte(text))
 		if err != nil {
@@ -163,6 +179,31 @@ func TestLint(t *testing.T) {
 		if got != want {
 			t.Errorf("%s\ngot %v, want %s", text, Lint(s), want)
 		}
+	}
+}
+
+func TestTheRemedyForAnEndlessDeadlineWorks(t *testing.T) {
+	const text = `name: lease
+transitions: [[new, sign, running], [running, bill, running], [running, quit, over], [over, bill, over]]
+rules:
+  - name: monthly
+    action: [sign, bill]
+    expect: [bill, quit]
+    within: 32d
+`
+	lint := func(text string) []spec.Finding {
+		s, err := Parse("s", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return slices.DeleteFunc(Lint(s), func(f spec.Finding) bool { return f.Severity != spec.Warning })
+	}
+	found := lint(text)
+	if len(found) != 1 || found[0].Code != "DEADLINE_ENDLESS" || found[0].Hint != `add when: state != "over"` {
+		t.Fatal(found)
+	}
+	if found = lint(text + "    " + strings.TrimPrefix(found[0].Hint, "add ")); len(found) > 0 {
+		t.Error(found)
 	}
 }
 

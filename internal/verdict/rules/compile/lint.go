@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -26,12 +26,18 @@ func Lint(s *spec.Specification) []spec.Finding {
 	}
 	unused := maps.Clone(s.Data)
 	for i, r := range s.Rules {
-		if r.Require != "" {
+		steps, applies := l.selected(s, r, code[i])
+		switch {
+		case !applies:
+		case r.Require != "":
 			l.unguardedLast(r, code[i])
 			l.condition(r, code[i])
 			l.ownStep(r, code[i])
-		} else {
-			l.deadline(r)
+		default:
+			if r.When != "" {
+				l.unguardedLast(r, code[i])
+			}
+			l.deadline(r, code[i], steps)
 		}
 		for _, in := range code[i] {
 			delete(unused, in.Field)
@@ -73,7 +79,7 @@ func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
 	totals := slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Action != "" })
 	switch {
 	case totals:
-	case !slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Field != "" || in.Op == "time" }):
+	case !slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Field != "" || in.Op == "time" || in.Op == "state" }):
 		l.add(spec.Warning, "CONSTANT_RULE", "write fields like data.amount, without quotes", "rule %q has the same result for every step", r.Name)
 	case len(r.Per) > 0:
 		l.add(spec.Warning, "PER_WITHOUT_TOTALS", "remove per", "rule %q has per, but no count, sum or last to keep apart", r.Name)
@@ -113,7 +119,7 @@ func (l *linter) unguardedLast(r spec.Rule, code []*typesv1.Instruction) {
 			continue
 		}
 		done[in.Action] = true
-		possible, _ := l.explore([]string{l.initial}, []string{in.Action})
+		possible, _ := l.explore([]string{l.initial}, []string{in.Action}, rules.ByState(code))
 		if i := slices.IndexFunc(r.Actions, func(a string) bool { return possible[a] || a == spec.Initialisation }); i >= 0 {
 			l.add(spec.Warning, "LAST_WITHOUT_STEP", fmt.Sprintf("begin it with count[%q] == 0 ||", in.Action),
 				"rule %q is unchecked for a %q without an earlier %q", r.Name, r.Actions[i], in.Action)
@@ -122,29 +128,9 @@ func (l *linter) unguardedLast(r spec.Rule, code []*typesv1.Instruction) {
 	}
 }
 
-func (l *linter) deadline(r spec.Rule) {
-	var opened []string
-	if slices.Contains(r.Actions, spec.Initialisation) {
-		opened = append(opened, l.initial)
-	}
-	for _, t := range l.transitions {
-		if slices.Contains(r.Actions, t.Action) {
-			opened = append(opened, t.To)
-		}
-	}
-	switch possible, final := l.explore(opened, r.Expect); {
-	case !slices.ContainsFunc(r.Expect, func(a string) bool { return possible[a] }):
-		l.add(spec.Warning, "DEADLINE_NEVER_MET", "add the missing transition, or swap action and expect",
-			"rule %q expects %s, which cannot follow %s", r.Name, wording.List(r.Expect, "or"), wording.List(r.Actions, "or"))
-	case len(final) > 0:
-		l.add(spec.Note, "DEADLINE_STAYS_OPEN", "if that end is fine, add the action that leads there to expect",
-			"an instance that ends in %s can become overdue by rule %q", wording.List(final, "or"), r.Name)
-	}
-}
-
-// explore follows all paths from some states, each up to the first action of until. It returns the actions on them, and the final
-// states that are reached without one of until.
-func (l *linter) explore(todo, until []string) (actions map[string]bool, final []string) {
+// explore follows all paths from some states, each up to the first action of until. It returns the actions on them that lead to a
+// state in which a condition may be true, and the final states that are reached without one of until.
+func (l *linter) explore(todo, until []string, when condition) (actions map[string]bool, final []string) {
 	actions = map[string]bool{}
 	for seen := map[string]bool{}; len(todo) > 0; todo = todo[1:] {
 		state := todo[0]
@@ -155,7 +141,10 @@ func (l *linter) explore(todo, until []string) (actions map[string]bool, final [
 			final = append(final, state)
 		}
 		for _, t := range l.leaving[state] {
-			if actions[t.Action] = true; !slices.Contains(until, t.Action) {
+			if applies, _ := when(t.To); applies {
+				actions[t.Action] = true
+			}
+			if !slices.Contains(until, t.Action) {
 				todo = append(todo, t.To)
 			}
 		}

@@ -21,7 +21,7 @@ import (
 
 // forms has the names that an operand can begin with, and what follows them.
 var forms = map[string]string{
-	"time": "time", "data": "data.FIELD", "meta": "meta.FIELD", "count": "count.ACTION", "sum": "sum.ACTION.FIELD", "last": "last.ACTION.FIELD",
+	"time": "time", "state": "state", "data": "data.FIELD", "meta": "meta.FIELD", "count": "count.ACTION", "sum": "sum.ACTION.FIELD", "last": "last.ACTION.FIELD",
 }
 
 // operand returns the instruction for a literal, or for a name such as sum.refund.amount.
@@ -48,6 +48,8 @@ func (c *compiler) operand(e ast.Expr) (*typesv1.Instruction, error) {
 		return nil, c.fail("write "+form, "cannot use %s", c.show(e))
 	case in.Op == "time":
 		in.Type = instant
+	case in.Op == "state":
+		in.Type = text
 	case in.Op == "count":
 		in.Type = number
 	case in.Op == "last" && last == "time" && c.fields[last] != 0:
@@ -101,7 +103,7 @@ func (c *compiler) insteadOfName(name string) string {
 	case slices.Contains(c.actions, name):
 		return fmt.Sprintf("did you mean count.%s or last.%[1]s.FIELD?", name)
 	}
-	return cmp.Or(wording.DidYouMean(name, slices.Sorted(maps.Keys(forms))), "use data, meta, time, count, sum or last, and put a text in quotes")
+	return cmp.Or(wording.DidYouMean(name, slices.Sorted(maps.Keys(forms))), "use data, meta, time, state, count, sum or last, and put a text in quotes")
 }
 
 // brackets returns a hint if the parser took only the beginning of a known name, as in count.mark-paid.

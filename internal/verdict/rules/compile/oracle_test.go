@@ -19,9 +19,9 @@ import (
 // *big.Rat, string, bool, or nil for unknown.
 
 type event struct {
-	action string
-	time   time.Time
-	data   map[string]string
+	action, state string
+	time          time.Time
+	data          map[string]string
 }
 
 // scene is what an expression sees.
@@ -182,7 +182,7 @@ func (g author) operand(t dataType) term {
 	field := fieldOf[t]
 	has := func(e event) any { _, ok := e.data["amount"]; return ok }
 	when := func(e event) any { return big.NewRat(e.time.Unix(), 1) }
-	special := map[dataType][]string{number: {"sum", "count"}, duration: {"sum"}, instant: {"time", "last time"}, boolean: {"has", "has last"}}
+	special := map[dataType][]string{number: {"sum", "count"}, text: {"state"}, duration: {"sum"}, instant: {"time", "last time"}, boolean: {"has", "has last"}}
 	switch pick(g, append(special[t], "data", "literal", "meta", "last")...) {
 	case "data":
 		return term{"data." + field, 0, func(s scene) any { return lookUp(t, s.data) }}
@@ -190,6 +190,8 @@ func (g author) operand(t dataType) term {
 		return term{"meta['" + field + "']", 0, func(s scene) any { return lookUp(t, s.meta) }}
 	case "time":
 		return term{"time", 0, func(s scene) any { return when(s.event) }}
+	case "state":
+		return term{"state", 0, func(s scene) any { return s.state }}
 	case "has":
 		return term{"has(data.amount)", 0, func(s scene) any { return has(s.event) }}
 	case "count":
@@ -259,9 +261,14 @@ func (g author) compareOn(trace []event, meta map[string]string, results map[any
 	for _, t := range per {
 		doc, heading = fmt.Appendf(doc, "%s\n  - %s", heading, fieldOf[t]), ""
 	}
+	when := term{value: func(scene) any { return true }}
+	if pick(g, false, true) {
+		when = g.expression(boolean, pick(g, 0, 1, 2))
+		doc = fmt.Appendf(doc, "\n  when: %q", when.source)
+	}
 	m, err := compiled(doc)
 	if err != nil {
-		g.Fatalf("%s: %v", e.source, err)
+		g.Fatalf("%s: %v", doc, err)
 	}
 	var entries []*statev1.MetaEntry
 	for k, v := range meta {
@@ -275,14 +282,20 @@ func (g author) compareOn(trace []event, meta map[string]string, results map[any
 		}
 		var got, want []any
 		if key := fmt.Sprint(values); !slices.Contains(values, nil) {
-			if step.action == "pay" {
-				want = append(want, e.value(scene{step, meta, byKey[key], lost}))
+			switch s := (scene{step, meta, byKey[key], lost}); {
+			case step.action != "pay":
+			case when.value(s) == false:
+				results["exempt"]++
+			case when.value(s) == nil:
+				want = append(want, nil)
+			default:
+				want = append(want, e.value(s))
 			}
 			byKey[key] = append(byKey[key], step)
-		} else if step.action == "pay" || g.counted[step.action] {
+		} else if step.action == "pay" && when.value(scene{step, meta, nil, true}) != false || g.counted[step.action] {
 			want, lost = append(want, nil), lost || g.counted[step.action]
 		}
-		res = set.Check(res.State, &rules.Step{Seq: uint64(i + 2), Action: step.action, EventTime: step.time.UnixNano(), Data: rules.DataOf(step.data), Meta: entries})
+		res = set.Check(res.State, &rules.Step{Seq: uint64(i + 2), Action: step.action, To: step.state, EventTime: step.time.UnixNano(), Data: rules.DataOf(step.data), Meta: entries})
 		if res.Passed != 0 {
 			got = append(got, true)
 		}
@@ -290,7 +303,7 @@ func (g author) compareOn(trace []event, meta map[string]string, results map[any
 			got = append(got, map[any]any{rules.Broken: false, rules.Unchecked: nil}[f.Kind])
 		}
 		if !slices.Equal(got, want) {
-			g.Fatalf("%s per %v is %v, want %v\nmeta %v\nsteps %v", e.source, per, got, want, meta, trace[:i+1])
+			g.Fatalf("%s\nis %v, want %v\nmeta %v\nsteps %v", doc, got, want, meta, trace[:i+1])
 		}
 		for _, v := range want {
 			results[v]++
@@ -303,14 +316,14 @@ func TestRulesAgreeWithANaiveEvaluator(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g, trace := author{T: t}, make([]event, 12)
 		for i := range trace {
-			trace[i] = event{actions.Draw(t, "action"), time.Date(2026, 3, 14, 9, pick(g, 0, 1, 2), 0, 0, time.UTC), g.fields()}
+			trace[i] = event{actions.Draw(t, "action"), pick(g, "a", "b"), time.Date(2026, 3, 14, 9, pick(g, 0, 1, 2), 0, 0, time.UTC), g.fields()}
 		}
 		for range 15 {
 			author{t, map[string]bool{}}.compareOn(trace, g.fields(), results)
 		}
 	})
-	if len(results) != 3 {
-		t.Errorf("not all of true, false and unknown came up: %v", results)
+	if len(results) != 4 {
+		t.Errorf("not all of true, false, unknown and exempt came up: %v", results)
 	}
 	t.Log(results)
 }

@@ -19,7 +19,7 @@ import (
 const releasedLanguage = "testdata/released_language.txt"
 
 // laterFields has the level of each field and type that came after feature.Released, by its line in the list.
-var laterFields = map[string]uint32{}
+var laterFields = map[string]uint32{"field spex.types.v1.Rule.when": feature.When}
 
 // A released build takes a rule that it cannot read for unchecked, while a later build judges it: replicas would differ.
 // So whatever the language gains must wait for a level that no released build accepts.

@@ -566,6 +566,8 @@ const (
 	UncheckedReason_UNCHECKED_REASON_IMPOSSIBLE_TIME UncheckedReason = 9
 	// The rule reads the last step with an action, and the steps of a Past do not tell which that was, or when it happened.
 	UncheckedReason_UNCHECKED_REASON_PAST_TIME UncheckedReason = 10
+	// The rule reads the state after a step of a Past, which has none.
+	UncheckedReason_UNCHECKED_REASON_PAST_STATE UncheckedReason = 11
 )
 
 // Enum value maps for UncheckedReason.
@@ -582,6 +584,7 @@ var (
 		8:  "UNCHECKED_REASON_UNSEEN",
 		9:  "UNCHECKED_REASON_IMPOSSIBLE_TIME",
 		10: "UNCHECKED_REASON_PAST_TIME",
+		11: "UNCHECKED_REASON_PAST_STATE",
 	}
 	UncheckedReason_value = map[string]int32{
 		"UNCHECKED_REASON_UNSPECIFIED":     0,
@@ -595,6 +598,7 @@ var (
 		"UNCHECKED_REASON_UNSEEN":          8,
 		"UNCHECKED_REASON_IMPOSSIBLE_TIME": 9,
 		"UNCHECKED_REASON_PAST_TIME":       10,
+		"UNCHECKED_REASON_PAST_STATE":      11,
 	}
 )
 
@@ -1887,8 +1891,10 @@ type Rule struct {
 	Within string `protobuf:"bytes,6,opt,name=within,proto3" json:"within,omitempty"`
 	// The fields for whose values totals and deadlines are kept apart.
 	Per []string `protobuf:"bytes,7,rep,name=per,proto3" json:"per,omitempty"`
-	// require or within in postfix order. The server sets it, and ignores what a client sends.
-	Program       []*Instruction `protobuf:"bytes,8,rep,name=program,proto3" json:"program,omitempty"`
+	// The expressions in postfix order. The server sets it, and ignores what a client sends.
+	Program []*Instruction `protobuf:"bytes,8,rep,name=program,proto3" json:"program,omitempty"`
+	// A condition. A step for which it is false is not checked by require, and opens no deadline. It needs feature level 9.
+	When          string `protobuf:"bytes,9,opt,name=when,proto3" json:"when,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1979,11 +1985,19 @@ func (x *Rule) GetProgram() []*Instruction {
 	return nil
 }
 
+func (x *Rule) GetWhen() string {
+	if x != nil {
+		return x.When
+	}
+	return ""
+}
+
 // Instruction is an operand or operator of a compiled expression.
 type Instruction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// An operand: "const", "data", "meta", "time", "count", "sum", "last" or "last_time". An operator with one operand: "has", "!",
-	// "neg" or "in". With two: "+", "-", "==", "!=", "<", "<=", ">", ">=", "&&" or "||".
+	// An operand: "const", "data", "meta", "time", "state", "count", "sum", "last" or "last_time". An operator with one operand:
+	// "has", "!", "neg" or "in". With two: "+", "-", "==", "!=", "<", "<=", ">", ">=", "&&" or "||". The program of a rule with
+	// when ends with "when", whose operands are that condition, and require or within.
 	Op string `protobuf:"bytes,1,opt,name=op,proto3" json:"op,omitempty"`
 	// The type of an operand, or of the list of "in".
 	Type   DataType `protobuf:"varint,2,opt,name=type,proto3,enum=spex.types.v1.DataType" json:"type,omitempty"`
@@ -3839,7 +3853,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\"Y\n" +
 	"\fStateTimeout\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x123\n" +
-	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"\xe8\x01\n" +
+	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"\xfc\x01\n" +
 	"\x04Rule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x18\n" +
@@ -3848,7 +3862,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06expect\x18\x05 \x03(\tR\x06expect\x12\x16\n" +
 	"\x06within\x18\x06 \x01(\tR\x06within\x12\x10\n" +
 	"\x03per\x18\a \x03(\tR\x03per\x124\n" +
-	"\aprogram\x18\b \x03(\v2\x1a.spex.types.v1.InstructionR\aprogram\"\x94\x01\n" +
+	"\aprogram\x18\b \x03(\v2\x1a.spex.types.v1.InstructionR\aprogram\x12\x12\n" +
+	"\x04when\x18\t \x01(\tR\x04when\"\x94\x01\n" +
 	"\vInstruction\x12\x0e\n" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x16\n" +
@@ -4070,7 +4085,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x10DATA_TYPE_NUMBER\x10\x02\x12\x12\n" +
 	"\x0eDATA_TYPE_TIME\x10\x03\x12\x16\n" +
 	"\x12DATA_TYPE_DURATION\x10\x04\x12\x12\n" +
-	"\x0eDATA_TYPE_BOOL\x10\x05*\xed\x02\n" +
+	"\x0eDATA_TYPE_BOOL\x10\x05*\x8e\x03\n" +
 	"\x0fUncheckedReason\x12 \n" +
 	"\x1cUNCHECKED_REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18UNCHECKED_REASON_MISSING\x10\x01\x12\x1e\n" +
@@ -4083,7 +4098,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x17UNCHECKED_REASON_UNSEEN\x10\b\x12$\n" +
 	" UNCHECKED_REASON_IMPOSSIBLE_TIME\x10\t\x12\x1e\n" +
 	"\x1aUNCHECKED_REASON_PAST_TIME\x10\n" +
-	"*\x81\x02\n" +
+	"\x12\x1f\n" +
+	"\x1bUNCHECKED_REASON_PAST_STATE\x10\v*\x81\x02\n" +
 	"\x06Effect\x12\x16\n" +
 	"\x12EFFECT_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fEFFECT_BEGAN\x10\x01\x12\x12\n" +

@@ -1,0 +1,69 @@
+package rules
+
+import (
+	"slices"
+
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// The condition of a rule, when, selects the steps that require checks, or that open a deadline. It has no say in what closes a
+// deadline, or counts in totals. No specification has one, or reads the state, below feature.When.
+
+const pastState = typesv1.UncheckedReason_UNCHECKED_REASON_PAST_STATE
+
+// The names that have a value where Spex does not know all about a step.
+var (
+	// ofInstance is for steps that nobody has seen.
+	ofInstance = []string{"meta"}
+	// ofStep is for a step whose action or key is in doubt.
+	ofStep = []string{"meta", "data", "time", "state"}
+)
+
+// stateValue returns the state after the step as an operand.
+func (st *Step) stateValue() value {
+	if st.ofPast {
+		return value{unknown: &cause{reason: pastState}}
+	}
+	return value{text: st.To}
+}
+
+// selects returns the value of when for a step.
+func (p *program) selects(st *Step, totals []value) value {
+	if len(p.when) == 0 {
+		return truth(true)
+	}
+	return evaluate(p.when, st, totals, nil)
+}
+
+// exempts reports whether when is false by some names alone, whatever values the others have.
+func (p *program) exempts(st *Step, known []string) bool {
+	return len(p.when) > 0 && evaluate(p.when, st, nil, known) == truth(false)
+}
+
+// holds returns whether a step is in order by when and require together. That may be known although one of them is not.
+func (p *program) holds(st *Step, totals []value) value {
+	selected := p.selects(st, totals)
+	if selected.unknown == nil {
+		selected = truth(selected == truth(false))
+	}
+	return combine("||", p.run(st, totals), selected)
+}
+
+// ByState returns what the state after a step says about the condition of a compiled rule: whether it may be true, and whether it may
+// be false.
+func ByState(code []*typesv1.Instruction) func(state string) (applies, exempts bool) {
+	p := load(code)
+	return func(state string) (applies, exempts bool) {
+		if len(p.when) == 0 {
+			return true, false
+		}
+		v := evaluate(p.when, &Step{To: state}, nil, []string{"state"})
+		return v != truth(false), v != truth(true)
+	}
+}
+
+// ReadsState reports whether the rule with a name reads the state.
+func (s *Set) ReadsState(name string) bool {
+	i := s.Index(name)
+	return i >= 0 && slices.ContainsFunc(s.rules[i].GetProgram(), func(in *typesv1.Instruction) bool { return in.GetOp() == "state" })
+}
