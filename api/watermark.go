@@ -21,6 +21,7 @@ func CheckWatermark(r *spexv1.SetWatermarkRequest) error {
 	c.moment("read_until", r.ReadUntil)
 	c.remark("waits_for", cmp.Or(r.WaitsFor, "nothing"), MaxSourceReasonBytes, "")
 	c.remark("gap_reason", cmp.Or(r.GapReason, "none"), MaxSourceReasonBytes, "")
+	c.remark("unread", cmp.Or(r.Unread, "nothing"), MaxSourceReasonBytes, "")
 	return c.err
 }
 

@@ -30,6 +30,7 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 		cmd.Set = append(cmd.Set, &statev1.Watermark{
 			Namespace: namespace, Spec: name, Source: req.GetSource(), Until: api.UnixNanos(req.GetReadUntil()), CatchingUp: req.GetReadUntil() == nil,
 			Skipped: req.GetSkipped(), Gaps: req.GetGaps(), SkippedRun: req.GetRun(), GapRun: req.GetRun(), WaitsFor: req.GetWaitsFor(), GapReason: req.GetGapReason(),
+			Unread: req.GetUnread(),
 		})
 	}
 	for _, w := range n.catalog.machine.Watermarks(namespace, "") {

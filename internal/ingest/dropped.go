@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/ingest/source"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -63,6 +64,18 @@ func (p *Pipeline) noteDropped(it *item, r *spexv1.StepResponse) {
 		p.counts.Replaced++
 		p.readings.replaced(r.Reading)
 	}
+}
+
+// noteIncomplete counts and logs a record that lacks what the mapping needs. A bad one is counted as that.
+func (p *Pipeline) noteIncomplete(r *source.Record, bad bool) {
+	if r.Incomplete == "" {
+		return
+	}
+	p.count(func(c *Counts) {
+		if p.sayOnce("changes are mapped as they are, and count as not checked: "+r.Incomplete, "first", mapping.PlaceOf(r)); !bad {
+			c.Incomplete++
+		}
+	})
 }
 
 // sayOnce logs a warning unless the run has done so. The caller holds p.mu.

@@ -266,6 +266,7 @@ func (p *Pipeline) take(ctx context.Context, r *source.Record, stepsOf func(*map
 		p.Log.Warn(warning, "place", mapping.PlaceOf(r))
 	}
 	p.countRecord(len(steps), err)
+	p.noteIncomplete(r, err != nil)
 	if ids := p.mapper.TakeMissed(); len(ids) > 0 {
 		p.skipped.add(r.Position, ids...)
 	}

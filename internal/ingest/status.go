@@ -37,6 +37,8 @@ type Counts struct {
 	OtherMapping int64
 	// Unplaced counts the steps that were to adopt an instance, and were skipped since their action leads to several states.
 	Unplaced int64
+	// Incomplete counts the records that were mapped without a column or an old value that the mapping needs.
+	Incomplete int64
 	// Misread counts the amounts that were sent with a decimal mark that later ones have put in doubt.
 	Misread int64
 	// Replaced counts the instances that ReadAgain has judged anew, and Kept those that it could not.
@@ -193,7 +195,7 @@ func (p *Pipeline) watch(ctx context.Context) {
 		}
 		if time.Since(logged) >= progressEvery && (c.Records != last.Records || c.Waiting != last.Waiting) {
 			logged, last = time.Now(), c
-			args := []any{"records", c.Records, "steps", c.Steps, "waiting", c.Waiting, "deviations", c.Deviations(), "skipped", c.Bad + c.Refused + c.Dropped()}
+			args := []any{"records", c.Records, "steps", c.Steps, "waiting", c.Waiting, "deviations", c.Deviations(), "skipped", c.Bad + c.Refused + c.Incomplete + c.Dropped()}
 			if c.Source.LagUnit != "" {
 				args = append(args, "lag_"+string(c.Source.LagUnit), c.Source.Lag)
 			}

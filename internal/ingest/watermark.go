@@ -141,13 +141,14 @@ func (w *watermark) tellGaps(ctx context.Context) error {
 
 // news is what a run has not checked, and why.
 type news struct {
-	skipped, gaps       uint64
-	waitsFor, gapReason string
+	skipped, gaps               uint64
+	waitsFor, gapReason, unread string
 }
 
 func (w *watermark) news() news {
 	c := w.Counts()
-	n := news{skipped: uint64(c.Bad + c.Refused + c.Unplaced), gaps: uint64(c.Source.Gaps), gapReason: shorten(c.Source.GapReason)}
+	n := news{skipped: uint64(c.Bad + c.Refused + c.Unplaced + c.Incomplete), gaps: uint64(c.Source.Gaps), gapReason: shorten(c.Source.GapReason)}
+	n.unread = shorten(c.Source.Unread)
 	if err := cmp.Or(w.stopped, c.Source.Err); err != nil {
 		n.waitsFor = shorten(err.Error())
 	}
@@ -166,6 +167,7 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	opened, n := w.opened.Load(), w.news()
 	req := &spexv1.SetWatermarkRequest{
 		Source: w.Mapping.Name, Specs: w.Mapping.Specs(), Run: w.run, Skipped: n.skipped, Gaps: n.gaps, WaitsFor: n.waitsFor, GapReason: n.gapReason,
+		Unread: n.unread,
 	}
 	if until := at.Add(-w.Mapping.Delay); until.Unix() > 0 {
 		req.ReadUntil = timestamppb.New(until)

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/ingest/source"
 )
 
 func TestNeeds(t *testing.T) {
@@ -42,6 +44,20 @@ func TestNeeds(t *testing.T) {
 		}
 		if slices.Sort(got); strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q, want %s", keys, got, want)
+		}
+	}
+}
+
+func TestNoHintLeadsFromTheOldRowToTheNew(t *testing.T) {
+	for before, want := range map[string]string{`null`: "REPLICA IDENTITY FULL", `{"states":"a"}`: `did you mean "e.before.states"?`} {
+		m, err := Parse("m.yaml", []byte("name: m\nsource: {postgres: {tables: [t]}}\nsteps: [{spec: job, id: e.after.id, state: e.after.status, when: e.before.status != 'b'}]"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := m.NewMapper()
+		_, err = p.Map(&source.Record{JSON: `{"op":"u","before":` + before + `,"after":{"id":1,"status":"b"}}`})
+		if notes := strings.Join(p.Unused(), "\n"); err != nil || !strings.Contains(notes, want) || strings.Contains(notes, "e.after") {
+			t.Errorf("with the old row %s: %v, %s", before, err, notes)
 		}
 	}
 }

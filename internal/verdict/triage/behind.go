@@ -37,7 +37,8 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 	return list
 }
 
-// sourcesLost has a blind spot for each source that has skipped or lost records in the time of a request, or else in the last day.
+// sourcesLost has a blind spot for each source that has skipped or lost records in the time of a request, or else in the last day, and
+// for each that leaves some out.
 func sourcesLost(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	from := max(1, cmp.Or(nanos(req.GetSince()), now.Add(-quiet).UnixNano()))
 	for _, w := range marks {
@@ -56,6 +57,9 @@ func sourcesLost(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, 
 			last := time.Unix(0, max(w.LostTime, w.GapTime)).UTC().Format("2006-01-02 15:04:05Z")
 			b.Text = fmt.Sprintf("The source %q has %s, last at %s: its log says where.%s", w.Source, strings.Join(lost, " and "), last, why)
 			list = append(list, b)
+		}
+		if w.Unread != "" {
+			list = append(list, &spexv1.BlindSpot{Kind: SourceLost, Spec: w.Spec, Source: w.Source, Text: fmt.Sprintf("The source %q says: %s", w.Source, sentence(w.Unread))})
 		}
 	}
 	return list

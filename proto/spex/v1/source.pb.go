@@ -43,7 +43,9 @@ type SetWatermarkRequest struct {
 	GapReason string `protobuf:"bytes,8,opt,name=gap_reason,json=gapReason,proto3" json:"gap_reason,omitempty"`
 	// Any number that differs between the runs of the source, so that equal counts of two runs are
 	// not taken for a repetition.
-	Run           uint64 `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`
+	Run uint64 `protobuf:"varint,9,opt,name=run,proto3" json:"run,omitempty"`
+	// What the source leaves out although it works, in up to 1,024 bytes. The list of deviations shows it.
+	Unread        string `protobuf:"bytes,10,opt,name=unread,proto3" json:"unread,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -139,6 +141,13 @@ func (x *SetWatermarkRequest) GetRun() uint64 {
 		return x.Run
 	}
 	return 0
+}
+
+func (x *SetWatermarkRequest) GetUnread() string {
+	if x != nil {
+		return x.Unread
+	}
+	return ""
 }
 
 type SetWatermarkResponse struct {
@@ -484,7 +493,7 @@ var File_spex_v1_source_proto protoreflect.FileDescriptor
 
 const file_spex_v1_source_proto_rawDesc = "" +
 	"\n" +
-	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x98\x02\n" +
+	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb0\x02\n" +
 	"\x13SetWatermarkRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x14\n" +
@@ -496,7 +505,9 @@ const file_spex_v1_source_proto_rawDesc = "" +
 	"\twaits_for\x18\a \x01(\tR\bwaitsFor\x12\x1d\n" +
 	"\n" +
 	"gap_reason\x18\b \x01(\tR\tgapReason\x12\x10\n" +
-	"\x03run\x18\t \x01(\x04R\x03run\"\x89\x01\n" +
+	"\x03run\x18\t \x01(\x04R\x03run\x12\x16\n" +
+	"\x06unread\x18\n" +
+	" \x01(\tR\x06unread\"\x89\x01\n" +
 	"\x14SetWatermarkResponse\x12\x1a\n" +
 	"\breleased\x18\x01 \x03(\tR\breleased\x12\x14\n" +
 	"\x05known\x18\x02 \x01(\bR\x05known\x12?\n" +

@@ -191,6 +191,7 @@ func (s ingestJSON) check(g view.Gates, outOfOrder uint64) error {
 	dropped := s.Refused + s.Effects["unknown"]
 	var missed tallies
 	missed.count(s.Bad, "bad record", "")
+	missed.count(s.Incomplete, "incomplete record", "")
 	missed.count(s.Refused, "step", "refused")
 	missed.count(s.Effects["unknown"], "step", "of unknown instances")
 	missed.count(int64(s.Gaps), "gap", "in the source")

@@ -23,7 +23,8 @@ type ingestJSON struct {
 	Records      int64               `json:"records"`       // records that were read
 	Unmatched    int64               `json:"unmatched"`     // records that no step of the mapping matched
 	Bad          int64               `json:"bad"`           // records that could not be read or mapped
-	Steps        int64               `json:"steps"`         // the steps of the other records: the sum of the next three
+	Incomplete   int64               `json:"incomplete"`    // changes that were mapped without a column or an old value that the mapping needs
+	Steps        int64               `json:"steps"`         // the steps of the records that are not bad: the sum of the next three
 	Refused      int64               `json:"refused"`       // steps that Spex refused
 	Waiting      int64               `json:"waiting"`       // steps that had no response when the run ended
 	Effects      map[string]int64    `json:"effects"`       // the other steps: `step`, `began`, `adopted`, `resynced`, `unchanged`, `already_read`, `unknown`, `forgotten`, `out_of_order`, `maybe_erased`, `maybe_repeated`
@@ -41,7 +42,7 @@ func ingestToJSON(name string, c ingest.Counts) ingestJSON {
 	out := ingestJSON{
 		Mapping: name, Records: c.Records, Unmatched: c.Unmatched, Bad: c.Bad, Steps: c.Steps, Refused: c.Refused, Waiting: c.Waiting,
 		Effects: map[string]int64{}, Conformance: map[string]int64{}, Deviations: c.Deviations(), Gaps: c.Source.Gaps,
-		OtherMapping: c.OtherMapping, Misread: c.Misread, Replaced: c.Replaced, Kept: c.Kept,
+		OtherMapping: c.OtherMapping, Incomplete: c.Incomplete, Misread: c.Misread, Replaced: c.Replaced, Kept: c.Kept,
 	}
 	for i, effect := range ingest.Effects {
 		out.Effects[effect] = c.Effects[i]
@@ -85,6 +86,7 @@ func (s ingestJSON) draw(w io.Writer, p cli.Painter) {
 	var records, steps, verdicts tallies
 	records.add(s.Unmatched, "without a step")
 	records.add(s.Bad, "bad")
+	records.add(s.Incomplete, "incomplete")
 	for _, effect := range ingest.Effects {
 		steps.add(s.Effects[effect], cmp.Or(effectWords[effect], effect))
 	}

@@ -1314,6 +1314,7 @@ type Watermark struct {
 	// Those of SetWatermarkRequest. gap_reason stays with gaps.
 	WaitsFor      string `protobuf:"bytes,13,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	GapReason     string `protobuf:"bytes,14,opt,name=gap_reason,json=gapReason,proto3" json:"gap_reason,omitempty"`
+	Unread        string `protobuf:"bytes,15,opt,name=unread,proto3" json:"unread,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1442,6 +1443,13 @@ func (x *Watermark) GetWaitsFor() string {
 func (x *Watermark) GetGapReason() string {
 	if x != nil {
 		return x.GapReason
+	}
+	return ""
+}
+
+func (x *Watermark) GetUnread() string {
+	if x != nil {
+		return x.Unread
 	}
 	return ""
 }
@@ -6869,7 +6877,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04kind\"m\n" +
 	"\rSetWatermarks\x12*\n" +
 	"\x03set\x18\x01 \x03(\v2\x18.spex.state.v1.WatermarkR\x03set\x120\n" +
-	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\xfc\x02\n" +
+	"\x06remove\x18\x02 \x03(\v2\x18.spex.state.v1.WatermarkR\x06remove\"\x94\x03\n" +
 	"\tWatermark\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x16\n" +
@@ -6888,7 +6896,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\agap_run\x18\f \x01(\x04R\x06gapRun\x12\x1b\n" +
 	"\twaits_for\x18\r \x01(\tR\bwaitsFor\x12\x1d\n" +
 	"\n" +
-	"gap_reason\x18\x0e \x01(\tR\tgapReason\"\xb4\x01\n" +
+	"gap_reason\x18\x0e \x01(\tR\tgapReason\x12\x16\n" +
+	"\x06unread\x18\x0f \x01(\tR\x06unread\"\xb4\x01\n" +
 	"\n" +
 	"SourceMemo\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
