@@ -2,10 +2,8 @@ package ingest
 
 import (
 	"context"
-	"errors"
 	"strings"
 
-	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/ingest/source"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -34,12 +32,9 @@ func (p sink) lookBack(ctx context.Context) (known, behind bool, err error) {
 	if wentBack == 0 {
 		return false, false, nil
 	}
-	for _, err := range p.Cluster.List(ctx, client.ListFilter{Spec: specs[0], PageSize: 1}) {
-		if errors.Is(err, client.ErrPermissionDenied) {
-			p.Log.Warn("Spex was once restored or recovered. Whether it lacks steps of this mapping is unknown, since the token may not read instances")
-			return false, false, nil
-		}
-		break
+	if !p.mayList(ctx, specs[0]) {
+		p.Log.Warn("Spex was once restored or recovered. Whether it lacks steps of this mapping is unknown, since the token may not read instances")
+		return false, false, nil
 	}
 	behind = true
 	err = p.visit(ctx, specs, "", func(in *spexv1.Instance) (bool, error) {

@@ -22,6 +22,10 @@ type server struct {
 	KeepSize            int64
 	MaxSlots, UsedSlots int
 	MaxSenders          int
+	// Xid is the id of the next transaction.
+	Xid uint32
+	// Guarded is set if the server sends only what its standbys have, and Standbys if it has any.
+	Guarded, Standbys bool
 	// Replicates is set if the role may use slots. RDS grants that by a role of its own.
 	Replicates, RDS bool
 	// Service is the key of a hosted database in services, and NoAlterSystem is set if that command is switched off.
@@ -36,7 +40,9 @@ type server struct {
 var serverSQL = `
 select current_setting('server_version_num')::int as version, current_database() as database, current_user as role,
   (select oid::int8 from pg_database where datname = current_database()) as databaseoid,
-  current_setting('wal_level') as wallevel,
+  current_setting('wal_level') as wallevel, pg_snapshot_xmax(pg_current_snapshot())::xid::text::int8 as xid,
+  current_setting('synchronized_standby_slots', true) <> '' as guarded,
+  exists (select from pg_replication_slots where slot_type = 'physical') as standbys,
   current_setting('synchronous_standby_names') as syncstandbys, current_setting('application_name') as application,
   (select setting::int8 from pg_settings where name = 'max_slot_wal_keep_size') as keepsize,
   current_setting('max_replication_slots')::int as maxslots, (select count(*) from pg_replication_slots) as usedslots,

@@ -133,7 +133,7 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 	}
 	f.checkPublication(found.tables)
 	found.unread = f.checkUnread(found.tables)
-	if len(f.publishing) > 0 && len(slots) > 0 && !s.ReadOnly {
+	if len(f.publishing) > 0 && len(slots) > 0 && !s.ReadOnly && !s.remembers() {
 		f.problems = append(f.problems, "The slot lacks the changes that were not published. Run 'spex ingest drop-slot' too, so that all rows are read again.")
 	}
 	found.warnings = f.warnings
@@ -173,6 +173,9 @@ func (f *findings) checkServer(srv server, wanted int) {
 	}
 	if srv.MaxSlots-srv.UsedSlots < wanted {
 		set("max_replication_slots", srv.UsedSlots+4, "%d of %d replication slots are in use, and the start needs %d more.", srv.UsedSlots, srv.MaxSlots, wanted)
+	}
+	if srv.Version >= 170000 && srv.Standbys && !srv.Guarded {
+		f.warn("synchronized_standby_slots is empty, so Spex may read changes that a standby lacks, and a failover then leaves a gap. Name the slots of the standbys there")
 	}
 	if !srv.Replicates {
 		sql := "ALTER ROLE " + identifier(srv.Role) + " REPLICATION;"

@@ -132,11 +132,17 @@ func TestATableThatLeavesThePublicationIsNoticed(t *testing.T) {
 	r := f.start()
 	f.settle()
 	f.sql("drop table t;" + plainTable)
-	f.wantText(f.failure(r), "lacks public.t", "drop-slot")
+	message := f.failure(r)
+	if f.wantText(message, "lacks public.t"); strings.Contains(message, "drop-slot") {
+		t.Errorf("the next start needs no help: %s", message)
+	}
+	f.forgetful = true
+	f.wantText(f.failure(f.start()), "lacks public.t", "drop-slot")
 }
 
 func TestChangesFromATimeWithoutThePublicationAreNotPassedOver(t *testing.T) {
 	f := newFixture(t, shared, threeRows)
+	f.forgetful = true
 	r := f.start()
 	f.settle()
 	r.stop()

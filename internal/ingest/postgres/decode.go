@@ -25,6 +25,7 @@ type decoder struct {
 	derived string
 	// relations has nil for the tables of the publication that are not the mapping's.
 	relations map[uint32]*relation
+	enums     map[uint32][]enumColumn
 	// bases has the base types of domains.
 	bases map[uint32]uint32
 	fit   *fit
@@ -52,7 +53,7 @@ type relation struct {
 func newDecoder(s *session, sp span) *decoder {
 	return &decoder{
 		session: s, span: sp, sink: cmp.Or(sp.rehearsal, s.sink), derived: s.streamOf(ofRows), fit: newFit(s),
-		relations: map[uint32]*relation{}, bases: map[uint32]uint32{}, truncated: map[*table]source.Position{},
+		relations: map[uint32]*relation{}, enums: map[uint32][]enumColumn{}, bases: map[uint32]uint32{}, truncated: map[*table]source.Position{},
 	}
 }
 
@@ -64,8 +65,12 @@ func (d *decoder) decode(ctx context.Context, message pglogrepl.Message) error {
 		}
 	case *pglogrepl.RelationMessage:
 		d.describe(m)
+		return d.meet(ctx, m)
 	case *pglogrepl.BeginMessage:
 		d.open, d.commit, d.changes = true, origin{m.FinalLSN, m.Xid, m.CommitTime}, 0
+		if d.rehearsal == nil {
+			d.keeper.reads(d.commit)
+		}
 	case *pglogrepl.InsertMessage:
 		return d.change(ctx, m.RelationID, 'c', 0, nil, m.Tuple)
 	case *pglogrepl.UpdateMessage:
@@ -146,6 +151,9 @@ func (d *decoder) change(ctx context.Context, id uint32, op byte, oldKind uint8,
 		return nil
 	}
 	old, row := values(oldTuple), values(newTuple)
+	if err := d.meetValues(ctx, id, old, row); err != nil {
+		return err
+	}
 	var before []byte
 	newKey := false
 	if old != nil {

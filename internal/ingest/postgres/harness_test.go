@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -75,6 +76,7 @@ type fixture struct {
 	name, url string
 	config    Config
 	readOnly  bool
+	seeds     []uint32
 	needs     []source.Need
 	silence   time.Duration
 }
@@ -175,7 +177,8 @@ func (r *run) ended() bool {
 func (f *fixture) start() *run {
 	f.Helper()
 	url := f.url
-	src, err := New(f.config, source.Options{Name: f.name, ReadOnly: f.readOnly, Needs: f.needs, Getenv: func(string) string { return url },
+	src, err := New(f.config, source.Options{Name: f.name, ReadOnly: f.readOnly, Seeds: f.seeds, Memory: f.spex, Fields: [][]string{{"after", "id"}, {"after", "state"}},
+		Needs: f.needs, Getenv: func(string) string { return url },
 		Log: slog.New(slog.NewTextHandler(f.spex, nil))})
 	must(f.T, err)
 	src.(*reader).tuning = tuning{poll: 20 * time.Millisecond, recheck: 500 * time.Millisecond, silence: cmp.Or(f.silence, time.Minute), pages: 2, warnAt: 8 << 20}
@@ -213,6 +216,9 @@ type spex struct {
 	// room is how many records it takes before it is down, or -1. waiting counts the calls that wait then.
 	room, waiting int
 	log           strings.Builder
+	// memos are kept unless it is forgetful, as below feature level 9. While it is deaf, it seems to keep them.
+	memos           map[string]source.Memo
+	forgetful, deaf bool
 }
 
 type instance struct {
@@ -336,4 +342,37 @@ func (s sink) Sweep(_ context.Context, gone source.Gone) (n int, err error) {
 		}
 	}
 	return n, nil
+}
+
+func (s sink) Sample(context.Context) (map[string]source.Position, bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := map[string]source.Position{}
+	for _, in := range s.instances {
+		if past(in.position, last[in.position.Stream]) {
+			last[in.position.Stream] = in.position
+		}
+	}
+	return last, true, nil
+}
+
+func (s *spex) Usable() bool { return locked(s, func() bool { return !s.forgetful }) }
+
+func (s *spex) Recall(context.Context) ([]source.Memo, error) {
+	return locked(s, func() []source.Memo { return slices.Collect(maps.Values(s.memos)) }), nil
+}
+
+func (s *spex) Keep(_ context.Context, m source.Memo) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.memos == nil:
+		s.memos = map[string]source.Memo{}
+	case s.deaf:
+		return nil
+	case s.memos[m.Key].Revision >= m.Revision:
+		return source.ErrSuperseded
+	}
+	s.memos[m.Key] = m
+	return nil
 }

@@ -133,6 +133,7 @@ func TestARenamedColumnLosesNoChange(t *testing.T) {
 func TestChangesWithoutAColumnAreMarked(t *testing.T) {
 	f := newFixture(t, shared, "create table t (id int primary key, kind text, state text); create table u (id int primary key, state text); create publication p for table t, u")
 	f.config.Tables, f.needs = []string{"t", "u"}, needsOf("t.kind state")
+	f.forgetful = true // with a memo, a new column in the place of the old one is a gap
 	r := f.start()
 	f.settle()
 	f.sql("alter table t drop kind; insert into t values (1, 'a')")

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pglogrepl"
@@ -15,6 +16,10 @@ import (
 type history struct {
 	system   string
 	timeline uint64
+	// walEnd is where the WAL ended when the session began.
+	walEnd pglogrepl.LSN
+	// lift is that of the memo.
+	lift uint64
 	// earlier has the timelines before, the oldest first.
 	earlier []timeline
 }
@@ -32,7 +37,7 @@ func readHistory(ctx context.Context, conn *pgconn.PgConn) (history, error) {
 	if err != nil {
 		return history{}, fmt.Errorf("identify the server: %w", err)
 	}
-	h := history{system: id.SystemID, timeline: uint64(id.Timeline)}
+	h := history{system: id.SystemID, timeline: uint64(id.Timeline), walEnd: id.XLogPos}
 	if id.Timeline == 1 {
 		return h, nil
 	}
@@ -59,6 +64,7 @@ func readHistory(ctx context.Context, conn *pgconn.PgConn) (history, error) {
 //
 // The timeline of the commit counts first, because a promoted standby writes again at the
 // LSNs that it had not received. So the 120 bits are 24 of timeline, 64 of LSN, and 32 of n.
+// A database that goes back may use a timeline again, and then the lift keeps the positions growing.
 func (h history) position(stream string, lsn pglogrepl.LSN, n uint32) source.Position {
 	id := h.timeline
 	for _, t := range h.earlier {
@@ -67,5 +73,18 @@ func (h history) position(stream string, lsn pglogrepl.LSN, n uint32) source.Pos
 			break
 		}
 	}
-	return source.Position{Stream: stream, Offset: id<<40 | uint64(lsn)>>24, Index: uint64(lsn)&(1<<24-1)<<32 | uint64(n)}
+	return source.Position{Stream: stream, Offset: (h.lift+id)<<40 | uint64(lsn)>>24, Index: uint64(lsn)&(1<<24-1)<<32 | uint64(n)}
+}
+
+// placeOfPosition is the inverse of position without a lift.
+func placeOfPosition(p source.Position) (timeline uint64, lsn pglogrepl.LSN) {
+	return p.Offset >> 40, pglogrepl.LSN(p.Offset<<24 | p.Index>>32)
+}
+
+// lacks reports whether a history is without some of the WAL that a timeline had before an LSN.
+func (h history) lacks(id uint64, lsn pglogrepl.LSN) bool {
+	if i := slices.IndexFunc(h.earlier, func(t timeline) bool { return t.id == id }); i >= 0 {
+		return lsn > h.earlier[i].end
+	}
+	return id != h.timeline || lsn > h.walEnd
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,12 +26,23 @@ type session struct {
 	run context.Context
 	// reading is set once records flow. Until then the status stays what it was.
 	reading atomic.Bool
+	// origin is a part of the names of streams. streams has those that the memo gives the tables, by their OIDs.
+	origin  string
+	streams map[uint32]string
+	// keeper is set before records flow.
+	keeper  *keeper
+	lookout lookout
 }
 
 // streamOf names the positions of a table.
 func (s *session) streamOf(t *table) string {
-	return fmt.Sprintf("pg:%s:%d:%d", s.system, s.DatabaseOID, t.OID)
+	if name, ok := s.streams[t.OID]; ok {
+		return name
+	}
+	return streamName(s.origin, t.OID)
 }
+
+func streamName(origin string, table uint32) string { return fmt.Sprintf("pg:%s:%d", origin, table) }
 
 // ofSink marks an error of the sink as one that ends the run, unless ctx is its reason.
 func ofSink(ctx context.Context, err error) error {
@@ -50,16 +62,31 @@ func (s *session) read(ctx context.Context) error {
 	if s.history, err = readHistory(ctx, conn); err != nil {
 		return err
 	}
-	if s.ReadOnly {
+	if s.origin = fmt.Sprint(s.system, ":", s.DatabaseOID); s.ReadOnly {
 		return s.look(ctx, conn)
 	}
-	sl, err := s.usableSlot(ctx)
+	sl, err := s.resume(ctx)
 	if err != nil {
-		return err
+		return s.giveUp(ctx, err)
 	}
+	working, stop := context.WithCancelCause(ctx)
+	var beside sync.WaitGroup
+	beside.Go(func() { stop(s.tend(working)) })
+	beside.Go(func() { s.watchStandbys(working) })
+	stop(s.readSlot(working, conn, sl))
+	beside.Wait()
+	return s.giveUp(ctx, context.Cause(working))
+}
+
+// readSlot reads the existing rows unless the slot has its plain name, and then follows it.
+func (s *session) readSlot(ctx context.Context, conn *pgconn.PgConn, sl slot) (err error) {
 	var from pglogrepl.LSN
 	if sl.Name != s.Slot {
 		if from, err = s.adopt(ctx, conn, sl.Name); err != nil {
+			return err
+		}
+		s.keeper.change((*memo).hasRows)
+		if err := s.keeper.save(ctx); err != nil {
 			return err
 		}
 	} else if err := s.loadKeys(ctx, conn); err != nil {
@@ -74,57 +101,15 @@ func (s *session) read(ctx context.Context) error {
 	return s.follow(ctx, conn, span{slot: s.Slot, from: from})
 }
 
-// usableSlot returns the slot to go on with, and drops the others. It has no name if there is
-// none, and then s.gap says whether there was one.
-func (s *session) usableSlot(ctx context.Context) (slot, error) {
-	slots, err := s.slots(ctx, s.db)
-	if err != nil {
-		return slot{}, err
-	}
-	if witness, ok := s.sink.(source.Witness); ok && len(slots) > 0 && !s.hadSlot {
-		if behind, err := witness.Behind(ctx); err != nil {
-			return slot{}, ofSink(ctx, err)
-		} else if behind {
-			s.Resync()
-		}
-	}
-	var usable slot
-	for _, sl := range slots {
-		if usable.Name == "" && !sl.Lost && s.restored.IsZero() {
-			usable = sl
-		} else if err := dropSlot(ctx, s.db, sl.Name); err != nil {
-			return slot{}, err
-		}
-	}
-	if usable.Name != "" {
-		s.hadSlot = true
-		return usable, nil
-	}
-	reason, lost := "it was dropped, or did not survive a failover or an upgrade", s.hadSlot
-	if len(slots) > 0 {
-		reason, lost = "the server gave it up, as it does beyond max_slot_wal_keep_size", true
-	}
-	if !s.restored.IsZero() {
-		reason, lost, s.restored = "Spex is another cluster now, or was recovered, and may lack changes that the slot no longer has", true, time.Time{}
-	}
-	if inventory, ok := s.sink.(source.Inventory); ok && !lost {
-		if lost, err = inventory.Known(ctx); err != nil {
-			return slot{}, ofSink(ctx, err)
-		}
-	}
-	if lost {
-		s.noteGap(reason)
-	}
-	return slot{}, nil
-}
-
 // noteGap reports a gap, once however many attempts it takes to close it.
 func (s *session) noteGap(reason string) {
 	if !s.gap {
 		s.gap = true
+		s.gapReason.Store(reason)
 		s.gaps.Add(1)
-		s.Log.Warn("gap: changes were lost with the replication slot, and stay unchecked; instances move to the present state of their rows without verdicts",
+		s.Log.Warn("gap: changes were lost, and stay unchecked; instances move to the present state of their rows without verdicts",
 			"slot", s.Slot, "reason", reason)
+		s.report(s.sink, source.Status{})
 	}
 }
 
@@ -138,6 +123,7 @@ func (s *session) adopt(ctx context.Context, conn *pgconn.PgConn, name string) (
 		return 0, err
 	}
 	defer snap.close()
+	s.keeper.readsRows(snap.lsn)
 	if !resumed {
 		if at = (progress{}); s.gap {
 			at.gapEnd = snap.lsn

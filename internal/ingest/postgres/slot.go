@@ -157,12 +157,14 @@ type Dropped struct {
 	// Slots has the names of the dropped slots, and Bytes the WAL that they kept.
 	Slots []string
 	Bytes int64
+	// Standbys has the hosts on which a slot was left, and Silent those of the connection string that could not be asked.
+	Standbys, Silent []string
 	// SQL drops the publication, which is its owner's.
 	SQL string
 }
 
-// DropSlot drops the replication slot of a mapping, also one whose snapshot is unfinished. It
-// fails while a copy of the mapping runs. It is no error if there is no slot.
+// DropSlot drops the replication slot of a mapping, also one whose snapshot is unfinished, and those
+// that are left on the standbys of the connection string. It fails while a copy of the mapping runs. It is no error if there is no slot.
 func DropSlot(ctx context.Context, c Config, name string, getenv func(string) string) (Dropped, error) {
 	s, err := newReader(c, name, getenv)
 	if err != nil {
@@ -197,5 +199,9 @@ func DropSlot(ctx context.Context, c Config, name string, getenv func(string) st
 		}
 		done.Slots, done.Bytes = append(done.Slots, sl.Name), max(done.Bytes, sl.Kept)
 	}
-	return done, nil
+	done.Silent, err = s.visitLeftovers(ctx, d, func(host string, standby *db, sl leftover) error {
+		done.Standbys = append(done.Standbys, host)
+		return dropSlot(ctx, standby, sl.Name)
+	})
+	return done, err
 }

@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -48,6 +49,11 @@ type reader struct {
 	// hadSlot is set once this run has had a slot, and gap from the loss of one until the next has its name.
 	hadSlot, gap bool
 	gaps         atomic.Int64
+	gapReason    atomic.Value
+	// id stands for this process in memos. lastKeeper is that of its last session, and forgetful is set once one had none.
+	id         string
+	lastKeeper *keeper
+	forgetful  bool
 	// restored is when Spex was found to have lost steps, until the slot is dropped for that.
 	restored time.Time
 }
@@ -58,7 +64,7 @@ func New(c Config, o source.Options) (source.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Options = o
+	s.Options, s.id = o, rand.Text()
 	return s, nil
 }
 
@@ -114,6 +120,7 @@ func (s *reader) Read(ctx context.Context, sink source.Sink) error {
 func (s *reader) report(sink source.Sink, status source.Status) {
 	status.Gaps = int(s.gaps.Load())
 	status.Unread, _ = s.unread.Load().(string)
+	status.GapReason, _ = s.gapReason.Load().(string)
 	sink.Report(status)
 }
 
@@ -149,6 +156,7 @@ func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
 	}()
 	cancel(ses.read(ctx))
 	<-watched
+	ses.closeMemo()
 	return context.Cause(ctx)
 }
 

@@ -41,10 +41,8 @@ type follower struct {
 
 // follow hands over the changes of a span. It returns nil at its end, when they are stored.
 func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, sp span) error {
-	if err := pglogrepl.StartReplication(ctx, conn, identifier(sp.slot), sp.from, pglogrepl.StartReplicationOptions{
-		PluginArgs: []string{"proto_version '1'", "publication_names " + literal(identifier(s.Publication))},
-	}); err != nil {
-		return fmt.Errorf("read slot %s: %w", sp.slot, err)
+	if err := s.startReplication(ctx, conn, sp.slot, sp.from); err != nil {
+		return err
 	}
 	if sp.rehearsal == nil {
 		s.begin()
@@ -88,6 +86,20 @@ func (s *session) follow(ctx context.Context, conn *pgconn.PgConn, sp span) erro
 	return fmt.Errorf("read slot %s: %w", sp.slot, err)
 }
 
+func (s *session) startReplication(ctx context.Context, conn *pgconn.PgConn, slot string, from pglogrepl.LSN) error {
+	if err := pglogrepl.StartReplication(ctx, conn, identifier(slot), from, pglogrepl.StartReplicationOptions{
+		PluginArgs: []string{"proto_version '1'", "publication_names " + literal(identifier(s.Publication))},
+	}); err != nil {
+		return fmt.Errorf("read slot %s: %w", slot, err)
+	}
+	return nil
+}
+
+// A streamError is one with which the server has ended a stream.
+type streamError struct{ *pgconn.PgError }
+
+func (e streamError) Unwrap() error { return e.PgError }
+
 // confirm tells the server what it may forget, and asks how far it has read.
 func (f *follower) confirm() error {
 	if err := f.conn.Conn().SetWriteDeadline(time.Now().Add(answerTime)); err != nil {
@@ -118,7 +130,7 @@ func (f *follower) receive(ctx context.Context) error {
 			if m.Code == codeUndefined {
 				return f.unpublished()
 			}
-			return pgconn.ErrorResponseToPgError(m)
+			return streamError{pgconn.ErrorResponseToPgError(m)}
 		case *pgproto3.NoticeResponse:
 			if m.Routine == "LoadPublications" { // from version 18 on, the server skips such changes with a warning
 				return f.unpublished()

@@ -77,6 +77,9 @@ func (s *session) checkAgain(ctx context.Context) error {
 		return err
 	}
 	if !slices.EqualFunc(found.tables, s.tables, func(a, b *table) bool { return a.OID == b.OID }) {
+		if s.keeper != nil {
+			return errors.New("a table of the mapping was replaced by another of its name")
+		}
 		return fatal{errors.New("a table of the mapping was replaced by another of its name: run 'spex ingest drop-slot', so that its rows are read, and start again")}
 	}
 	return nil

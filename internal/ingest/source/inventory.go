@@ -28,3 +28,9 @@ type Gone struct {
 	// Gap is set if nobody knows in which state the entities were deleted. Then nothing is judged.
 	Gap bool
 }
+
+// A Sampler is an Inventory that can tell a source without a memo what an earlier release has read.
+type Sampler interface {
+	// Sample returns the last position of each stream among some thousands of instances. ok is false if it may not read them.
+	Sample(ctx context.Context) (last map[string]Position, ok bool, err error)
+}

@@ -16,6 +16,10 @@ type droppedSlotsJSON struct {
 	Slots []string `json:"slots"`
 	// WALBytes is how much WAL they kept.
 	WALBytes int64 `json:"wal_bytes"`
+	// Standbys has the hosts on which a slot was left from their time as the primary, and was dropped too.
+	Standbys []string `json:"standbys"`
+	// NotAsked has the hosts of the connection string that did not answer, and may still have a slot.
+	NotAsked []string `json:"not_asked"`
 }
 
 func newDropSlotCommand(a *cli.App) *cobra.Command {
@@ -23,7 +27,8 @@ func newDropSlotCommand(a *cli.App) *cobra.Command {
 		Use:   "drop-slot MAPPING",
 		Short: "Drop the replication slot of a mapping, so that PostgreSQL keeps no WAL for it",
 		Long: `Drop the replication slot that 'spex ingest' has created for a mapping. Until then
-PostgreSQL keeps all WAL that has not been read, which can fill its disk.
+PostgreSQL keeps all WAL that has not been read, which can fill its disk. A former primary
+keeps the slot too, so it is dropped on every host of the connection string.
 
 The changes that have not been read stay unchecked: a later 'spex ingest' reports a gap,
 and reads all rows again. The command needs no Spex, and fails while the mapping runs.
@@ -42,11 +47,18 @@ If the mapping is not to run again, also run 'spex ingest release'.`,
 			if err != nil {
 				return err
 			}
-			return a.Emit(droppedSlotsJSON{append([]string{}, dropped.Slots...), dropped.Bytes}, func(w io.Writer, _ cli.Painter) {
+			all := droppedSlotsJSON{append([]string{}, dropped.Slots...), dropped.Bytes, append([]string{}, dropped.Standbys...), append([]string{}, dropped.Silent...)}
+			return a.Emit(all, func(w io.Writer, _ cli.Painter) {
 				for _, name := range dropped.Slots {
 					cli.Printf(w, "dropped slot %s, which kept %d MB of WAL\n", name, dropped.Bytes>>20)
 				}
-				if len(dropped.Slots) == 0 {
+				for _, host := range dropped.Standbys {
+					cli.Printf(w, "dropped the slot that was left on the standby %s\n", host)
+				}
+				for _, host := range dropped.Silent {
+					cli.Printf(w, "%s did not answer: if it was the primary once, run this again when it is back\n", host)
+				}
+				if len(dropped.Slots)+len(dropped.Standbys) == 0 {
 					cli.Printf(w, "mapping %s has no slot\n", m.Name)
 				}
 				cli.Printf(w, "If nothing else reads the publication, its owner can run: %s\n", dropped.SQL)

@@ -1,0 +1,135 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/spexio/spex/internal/sys/signal"
+)
+
+// lookout is the state of a session's looks at the outline.
+type lookout struct {
+	mu sync.Mutex // guards seen, and is held during a look
+	// seen is where the WAL ended before the last look.
+	seen pglogrepl.LSN
+}
+
+// tend keeps the memo of a session up to date. It ends with an error.
+func (s *session) tend(ctx context.Context) error {
+	for {
+		if err := signal.Sleep(ctx, 5*s.poll); err != nil {
+			return err
+		}
+		if s.keeper == nil && s.remembers() {
+			return errors.New("starting anew, since Spex can remember the database now")
+		}
+		if err := s.lookOut(ctx, 1<<64-1); err != nil {
+			if h, ok := errors.AsType[hidden](err); ok {
+				s.awaitSlot(ctx, h.before)
+			}
+			return err
+		}
+		if err := s.keeper.save(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// hidden says that rows may have changed without a record, before an LSN. The next session opens the gap.
+type hidden struct {
+	error
+	before pglogrepl.LSN
+}
+
+// awaitSlot gives the changes before an LSN the time to be judged. The decoder stops by itself where that would go wrong.
+func (s *session) awaitSlot(ctx context.Context, lsn pglogrepl.LSN) {
+	for {
+		slots, err := s.slots(ctx, s.db)
+		if err != nil || len(slots) == 0 || slots[0].Name != s.Slot || pglogrepl.LSN(slots[0].Confirmed) >= lsn || signal.Sleep(ctx, s.poll) != nil {
+			return
+		}
+	}
+}
+
+// lookOut compares the outline with that of the memo, unless it has done so since a commit.
+func (s *session) lookOut(ctx context.Context, commit pglogrepl.LSN) error {
+	if s.keeper == nil {
+		return nil
+	}
+	s.lookout.mu.Lock()
+	defer s.lookout.mu.Unlock()
+	if commit < s.lookout.seen {
+		return nil
+	}
+	wal, err := queryRow[struct{ End pglogrepl.LSN }](ctx, s.db, "select pg_current_wal_flush_lsn() - '0/0' as end")
+	if err != nil {
+		return err
+	}
+	now, err := s.readOutline(ctx)
+	if err != nil {
+		return err
+	}
+	old := s.keeper.get().outline
+	if reason := old.hides(now); reason != "" {
+		return hidden{errors.New(reason), wal.End}
+	}
+	s.keeper.change(func(m *memo) { m.outline = old.next(now, s.origin) })
+	s.lookout.seen = wal.End
+	return nil
+}
+
+// closeMemo says in the memo that the session reads no more. If Spex is down, only this process knows.
+func (s *session) closeMemo() {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	s.keeper.change(func(m *memo) { m.Open = false })
+	_ = s.keeper.save(ctx) // an open memo errs on the safe side
+}
+
+// meet looks out when the stream describes a table of the mapping, which it does after each migration of it and before the next change.
+func (d *decoder) meet(ctx context.Context, m *pglogrepl.RelationMessage) error {
+	i := slices.IndexFunc(d.tables, func(t *table) bool {
+		return t.OID == m.RelationID || t.Schema == m.Namespace && t.Name == m.RelationName
+	})
+	if i < 0 || d.keeper == nil {
+		return nil
+	}
+	if err := d.lookOut(ctx, d.commit.lsn); err != nil {
+		return err
+	}
+	var enums []enumColumn
+	for _, c := range d.keeper.get().Tables[i].Columns {
+		if at := slices.IndexFunc(m.Columns, func(sent *pglogrepl.RelationMessageColumn) bool { return sent.Name == c.Name }); at >= 0 && len(c.Labels) > 0 {
+			enums = append(enums, enumColumn{at, map[string]bool{}})
+		}
+	}
+	d.enums[m.RelationID] = enums
+	return nil
+}
+
+// An enumColumn has the values that the stream has had in a column.
+type enumColumn struct {
+	index int
+	seen  map[string]bool
+}
+
+// meetValues looks out at a new value of an enum, since the stream does not say that one was renamed.
+func (d *decoder) meetValues(ctx context.Context, relation uint32, rows ...[]value) error {
+	for _, c := range d.enums[relation] {
+		for _, row := range rows {
+			if c.index >= len(row) || c.seen[string(row[c.index].text)] || len(c.seen) >= 1024 { // arrays have many
+				continue
+			}
+			if err := d.lookOut(ctx, d.commit.lsn); err != nil {
+				return err
+			}
+			c.seen[string(row[c.index].text)] = true
+		}
+	}
+	return nil
+}
