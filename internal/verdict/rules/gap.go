@@ -9,7 +9,8 @@ import (
 
 // bridge is what Check does for a step that stands for steps which nobody has seen. No rule applies to it, and totals lack
 // those steps. The stay in the state is over, and so are the deadlines that those steps may have met: none of them is known to
-// be late. A deadline that they may have opened cannot be checked.
+// be late. A deadline that they may have opened cannot be checked. If they can only have kept the state, its time goes on, and only
+// the totals of their actions are lacking.
 func (c *check) bridge() {
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
 		over := !c.Stays
