@@ -199,6 +199,17 @@ func TestAnotherRecordWithAUsedNumber(t *testing.T) {
 	r.gets(effectUnchanged, version("released", "active", 4, only(1)))
 	r.gets(effectAlreadyRead, version("released", "completed", 2, only(1)))
 
+	// A row that is saved again leaves no step either.
+	saved := func(n uint64) *statev1.Command {
+		cmd := version("row", "active", n, only(1))
+		cmd.GetStep().Action, cmd.GetStep().Observation.Once = "start", &typesv1.Once{Key: 1, Fresh: true}
+		return cmd
+	}
+	r.gets(effectAdopted, version("row", "created", 1, only(1)))
+	r.gets(0, saved(2))
+	r.gets(effectUnchanged, saved(3))
+	r.gets(effectAlreadyRead, saved(3))
+
 	// A producer writes a record once more, and the source gives it another time.
 	written := func(late time.Duration, sourceTime bool) *statev1.Command {
 		cmd := version("copy", "active", 2, &typesv1.Reading{First: true, Last: true, Mapping: 1, SourceTime: sourceTime})

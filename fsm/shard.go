@@ -142,6 +142,8 @@ type instance struct {
 	offModel bool
 	// adopted is set if the instance was first seen in the middle of its life.
 	adopted bool
+	// awaiting counts the steps of this incarnation that have no verdict.
+	awaiting uint32
 	// worst is the worst conformance of the steps from LevelLookup on; it is empty if all were ok.
 	worst string
 	// timedOut is the sequence number of the last step whose timeout was reported, 0 for none.
@@ -152,9 +154,8 @@ type instance struct {
 	trail *trail
 	// rules changes in place. It is nil until a rule or the timeout of a state has to remember something.
 	rules *statev1.RuleState
-	rows  rows.Memory
-	// awaiting counts the steps of this incarnation that have no verdict.
-	awaiting uint32
+	// rows has the keys and links of the instance.
+	rows rows.Memory
 	// The request that began the incarnation is remembered as long as the incarnation lives.
 	initRequest string
 	initHash    uint64
