@@ -92,14 +92,14 @@ func TestASilentConnectionIsOpenedAgain(t *testing.T) {
 
 func TestAConnectionThatWaitsForALockIsNotSilent(t *testing.T) {
 	f := newFixture(t, ownServer(t), plainTable+published)
-	f.silence = time.Second
+	f.silence = 2 * time.Second
 	conn, err := pgconn.Connect(context.Background(), f.url)
 	must(t, err)
 	defer hangUp(conn)
 	must(t, conn.Exec(context.Background(), "begin; insert into t values (1, 'a')").Close())
 	r := f.start()
 	await(t, "a long wait for the transaction", func() bool {
-		return r.outage.Load() != nil || f.sql("select count(*) from pg_stat_activity where wait_event_type = 'Lock' and query_start < now() - interval '2s'") != "0"
+		return r.outage.Load() != nil || f.sql("select count(*) from pg_stat_activity where wait_event_type = 'Lock' and query_start < now() - interval '3s'") != "0"
 	})
 	if outage := r.outage.Load(); outage != nil {
 		t.Fatal(*outage)

@@ -115,11 +115,15 @@ func (f *fit) describe(ctx context.Context, t *table, m *pglogrepl.RelationMessa
 	}
 	fl.columns = slices.Clone(fl.then)
 	absent := func(n source.Need) bool { return !slices.Contains(fl.columns, n.Column) }
-	if slices.ContainsFunc(f.needs(t), absent) {
+	if slices.ContainsFunc(f.needs(t), absent) || len(without(t.Key, fl.then)) > 0 {
 		if err := f.consult(ctx); err != nil {
 			return err
 		}
-		for i, name := range presentNames(fl.then, cmp.Or(f.present.table(t.OID), t)) {
+		present := cmp.Or(f.present.table(t.OID), t)
+		if !slices.Equal(present.Key, t.Key) && !f.session.ReadOnly {
+			return fmt.Errorf("the key of %s has changed, and is looked up again", t)
+		}
+		for i, name := range presentNames(fl.then, present) {
 			if !slices.ContainsFunc(f.needs(t), func(n source.Need) bool { return n.Column == fl.then[i] }) {
 				fl.columns[i], m.Columns[i].Name = name, name
 			}

@@ -130,6 +130,18 @@ func TestARenamedColumnLosesNoChange(t *testing.T) {
 	})
 }
 
+// With REPLICA IDENTITY FULL, the stream does not say which columns are the key.
+func TestARenamedKeyStillJoinsADeletionAndAnInsertion(t *testing.T) {
+	f := newFixture(t, shared, "create table t (number int primary key, id int, state text); alter table t replica identity full; insert into t values (7, 1, 'a');"+published)
+	f.start()
+	f.settle()
+	f.sql("alter table t rename number to serial; delete from t; insert into t values (7, 1, 'b')")
+	f.wantStates("map[1:~a b]")
+	if last := f.taken()[len(f.taken())-1]; !strings.HasPrefix(last.JSON, `{"op":"u"`) || fmt.Sprint(last.Key) != "[serial]" {
+		t.Errorf("the last record is %+v", last)
+	}
+}
+
 func TestChangesWithoutAColumnAreMarked(t *testing.T) {
 	f := newFixture(t, shared, "create table t (id int primary key, kind text, state text); create table u (id int primary key, state text); create publication p for table t, u")
 	f.config.Tables, f.needs = []string{"t", "u"}, needsOf("t.kind state")

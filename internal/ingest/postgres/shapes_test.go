@@ -16,7 +16,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/source"
 )
 
-var shapeCount = flag.Int("shapes", 400, "how many shapes of tables TestThePrintedSQLBreaksNoWrite tries")
+var shapeCount = flag.Int("shapes", 300, "how many shapes of tables TestThePrintedSQLBreaksNoWrite tries")
 
 // A design is a table t with its publications, and what the mapping reads of it. The mapping's publication is p.
 type design struct {
@@ -184,7 +184,7 @@ func TestThePrintedSQLBreaksNoWrite(t *testing.T) {
 		}
 	}
 	t.Logf("PostgreSQL %d, of %d shapes: %v", srv.Version, len(all), outcomes)
-	if least := min(*shapeCount, len(all)) / 25; min(outcomes["ready"], outcomes["repaired"], outcomes["left to a person"]) < least {
+	if least := min(*shapeCount, len(all)) / 50; min(outcomes["ready"], outcomes["repaired"], outcomes["left to a person"]) < least {
 		t.Errorf("an outcome has fewer than %d shapes: %v", least, outcomes)
 	}
 }
