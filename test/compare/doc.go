@@ -18,4 +18,8 @@
 // With --growth it measures idle shards, splits, and a cluster that grows to twelve servers:
 //
 //	go run ./test/compare --growth --turns 3 --beside OLDER-SPEX --keep /tmp/orders
+//
+// With --shop it measures 'spex ingest' on a database with several tables:
+//
+//	go run ./test/compare --shop 1000000
 package main

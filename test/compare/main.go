@@ -35,6 +35,7 @@ type options struct {
 	load        int
 	keep        string
 	growth      bool
+	shop        int
 }
 
 func main() {
@@ -55,6 +56,7 @@ func main() {
 	flag.IntVar(&o.load, "load", 40_000, "with --orders: the `number` of new orders of a turn")
 	flag.StringVar(&o.keep, "keep", "", "with --orders: a `directory` beside --dir in which filled servers stay for later runs")
 	flag.BoolVar(&o.growth, "growth", false, "measure idle shards, splits and a cluster that grows; then --rows takes "+strings.Join(growthRows, ",")+", and --orders the sizes that split")
+	flag.IntVar(&o.shop, "shop", 0, "measure how spex ingest adopts this `number` of orders with their child rows, and follows keys")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -78,6 +80,9 @@ func compare(ctx context.Context, o options) (err error) {
 	warnAboutMemory(dir)
 	if o.dir, err = filepath.Abs(dir); err != nil {
 		return err
+	}
+	if o.shop > 0 {
+		return compareShop(ctx, o)
 	}
 	if o.growth {
 		return compareGrowth(ctx, o)

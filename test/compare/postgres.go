@@ -66,7 +66,7 @@ func ingestPostgres(ctx context.Context, c *cluster, steps int) (figures, error)
 	if err := cmd.Start(); err != nil {
 		return figures{}, err
 	}
-	stored := awaitJudged(ctx, listen[0], steps)
+	stored := awaitMetric(ctx, listen[0], judgedOK, steps)
 	took := time.Since(started)
 	after, err := c.used()
 	if err := errors.Join(stored, err, cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err != nil {
@@ -77,13 +77,13 @@ func ingestPostgres(ctx context.Context, c *cluster, steps int) (figures, error)
 
 var judgedOK = regexp.MustCompile(`(?m)^spex_ingest_judged_steps_total\{conformance="ok".*\} (\S+)$`)
 
-// awaitJudged waits until the metrics of 'spex ingest' have so many steps that are ok.
-func awaitJudged(ctx context.Context, address string, steps int) error {
+// awaitMetric waits until a metric of 'spex ingest' has counted so many steps.
+func awaitMetric(ctx context.Context, address string, metric *regexp.Regexp, steps int) error {
 	client := http.Client{Timeout: 10 * time.Second}
 	defer client.CloseIdleConnections()
 	for ok, grown := 0.0, time.Now(); ok < float64(steps); {
 		if time.Since(grown) > 30*time.Second {
-			return fmt.Errorf("only %.0f of %d steps were stored as ok", ok, steps)
+			return fmt.Errorf("only %.0f of %d steps were stored as expected", ok, steps)
 		}
 		if err := signal.Sleep(ctx, 50*time.Millisecond); err != nil {
 			return err
@@ -93,7 +93,7 @@ func awaitJudged(ctx context.Context, address string, steps int) error {
 			continue // it does not listen yet
 		}
 		text, err := io.ReadAll(response.Body)
-		if m, last := judgedOK.FindSubmatch(text), ok; errors.Join(err, response.Body.Close()) == nil && m != nil {
+		if m, last := metric.FindSubmatch(text), ok; errors.Join(err, response.Body.Close()) == nil && m != nil {
 			if _, err := fmt.Sscan(string(m[1]), &ok); err == nil && ok > last {
 				grown = time.Now()
 			}
