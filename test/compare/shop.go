@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spexio/spex/internal/sys/cputime"
 	"github.com/spexio/spex/internal/sys/freeport"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/testkit/pgtest"
@@ -204,7 +205,7 @@ func (s *shop) turns(ctx context.Context, joined *follower, turns int) error {
 			return err
 		}
 	}
-	var rates [2][]float64
+	var rates, costs [2][]float64
 	var ratios []float64
 	for turn := range turns {
 		logf("turn %d of %d", turn+1, turns)
@@ -215,16 +216,21 @@ func (s *shop) turns(ctx context.Context, joined *follower, turns int) error {
 		}
 		for _, i := range []int{turn % 2, 1 - turn%2} {
 			f, began := both[i], time.Now()
+			before, early := cputime.Of(f.Process.Pid)
 			err := errors.Join(f.Process.Signal(syscall.SIGCONT), awaitMetric(ctx, f.metrics, judgedOK, (turn+1)*shopChanges))
+			after, late := cputime.Of(f.Process.Pid)
 			rates[i] = append(rates[i], shopChanges/time.Since(began).Seconds())
-			if err = errors.Join(err, f.Process.Signal(syscall.SIGSTOP)); err != nil {
+			costs[i] = append(costs[i], float64((after-before).Microseconds())/shopChanges)
+			if err = errors.Join(early, err, late, f.Process.Signal(syscall.SIGSTOP)); err != nil {
 				return err
 			}
 		}
 		ratios = append(ratios, rates[1][turn]/rates[0][turn])
 	}
 	fmt.Print(markdown([][]string{
-		{"changes a second, plain", "following two keys", "ratio"}, {spread(rates[0], thousands), spread(rates[1], thousands), spread(ratios, threeDigits)},
+		{"changes", "plain", "following two keys", "ratio"},
+		{"a second", spread(rates[0], thousands), spread(rates[1], thousands), spread(ratios, threeDigits)},
+		{"µs of ingest's processor time for each", spread(costs[0], threeDigits), spread(costs[1], threeDigits), ""},
 	}))
 	return nil
 }

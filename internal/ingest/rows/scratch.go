@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// A Scratch takes about cacheBytes and two memtables of memory.
-	cacheBytes, memtableBytes = 64 << 20, 32 << 20
+	// A Scratch takes about cacheBytes of memory. Pebble takes its memtables out of that, up to three at a time.
+	cacheBytes, memtableBytes = 128 << 20, 16 << 20
 	// batchBytes is how much is written at once.
 	batchBytes = 1 << 20
 	// dirPattern names the directories, and lockName the file in each that its process holds.
