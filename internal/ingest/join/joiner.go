@@ -83,11 +83,12 @@ func (j *Joiner) Load(ctx context.Context, from source.Database, adoption *sourc
 		return err
 	}
 	j.open = newTransaction(j.copies, j.spillBytes)
-	n, err := j.copies.load(ctx, from)
-	if err != nil {
-		return err
-	}
 	if j.Keeps() {
+		j.log.Info("reading the columns that keys need", "into", j.copies.Dir())
+		n, err := j.copies.load(ctx, from)
+		if err != nil {
+			return err
+		}
 		j.log.Info("the keys are read", "rows", n)
 	}
 	if adoption != nil {

@@ -153,7 +153,7 @@ func (p *past) meanwhile(step *request) bool {
 	if ofChild && p.Gap {
 		return false // its instance may have its state from before the gap
 	}
-	if step.Once != nil && step.Adopt && !p.Again {
+	if step.Once != nil && step.Adopt {
 		step.Adopt, step.SkipUnknown = false, true // its own row will adopt the instance, in the right state
 	}
 	if actions := p.unseen[step.Spec]; len(actions) > 0 && !step.Forget && !step.Resync && step.Action+step.ToState != "" {

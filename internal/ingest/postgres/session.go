@@ -146,7 +146,7 @@ func (s *session) adopt(ctx context.Context, conn *pgconn.PgConn, name string) (
 	if resumed {
 		behind = span{slot: name, until: snap.lsn, gapEnd: at.gapEnd}
 	}
-	if err := s.reach(ctx, snap, behind, source.Adoption{Gap: at.gapEnd != 0}); err != nil {
+	if err := s.reach(ctx, snap, behind, s.adoption(at)); err != nil {
 		return 0, err
 	}
 	s.Log.Info("reading the existing rows", "resumed", resumed, "slot", name)

@@ -105,6 +105,9 @@ func (s *Scratch) Err() error {
 	return nil
 }
 
+// Dir returns where the files are.
+func (s *Scratch) Dir() string { return s.dir }
+
 // Close deletes the files. All views must be closed.
 func (s *Scratch) Close() {
 	// Nothing in them is needed any longer, and the next start removes what stays.
