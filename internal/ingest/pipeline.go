@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -115,10 +116,14 @@ func New(o Options) (*Pipeline, error) {
 		counts: Counts{Conformance: map[string]int64{}}, said: map[typesv1.Reason]time.Time{}, warned: map[string]bool{},
 		noted: map[string]bool{}, readings: readings{mapping: o.Mapping, spans: map[string]span{}, owed: map[string]debt{}},
 	}
-	if o.ReadAgain {
-		if o.Mapping.Source.Postgres != nil {
-			return nil, errors.New("PostgreSQL keeps no changes to read again: to move the instances to the present states of their rows, run 'spex ingest drop-slot'")
-		}
+	var seeds []uint32
+	switch {
+	case !o.ReadAgain:
+	case len(o.Mapping.Facts) > 0: // a seed that no run has had makes the source read the existing rows
+		seeds = append(seeds, rand.Uint32())
+	case o.Mapping.Source.Postgres != nil:
+		return nil, errors.New("PostgreSQL keeps no changes to read again: to move the instances to the present states of their rows, run 'spex ingest drop-slot'")
+	default:
 		p.readings.again = time.Now().UnixNano()
 	}
 	p.mark = &watermark{Pipeline: p}
@@ -126,7 +131,7 @@ func New(o Options) (*Pipeline, error) {
 	for _, def := range o.Specifications {
 		p.specs.use(def.GetName(), def)
 	}
-	options := source.Options{ReadOnly: o.Look != nil, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
+	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
 	if !options.ReadOnly {
 		options.Destination = &p.destination
 	}

@@ -143,13 +143,17 @@ func (d *database) histories() (states map[string][]string, flagged map[string]b
 }
 
 // TestPostgresPage follows docs/postgres.md. A node and a database of the test stand for those of its first block.
-func TestPostgresPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/postgres.md")
+func TestPostgresPage(t *testing.T) { followPostgresPage(t, "postgres.md") }
+
+func TestSeveralTablesPage(t *testing.T) { followPostgresPage(t, "tables.md") }
+
+func followPostgresPage(t *testing.T, name string) {
+	page, err := os.ReadFile("../../docs/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	d := startDatabase(t)
-	for _, file := range regexp.MustCompile("(?ms)^```yaml\n# (\\S+)\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
+	for _, file := range regexp.MustCompile("(?ms)^```(?:yaml\n#|sql\n--) (\\S+)\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
 		d.write(file[1], file[2])
 	}
 	var background *shellJob

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"slices"
 	"sync"
 
 	"github.com/jackc/pglogrepl"
@@ -111,12 +110,3 @@ func (k *keeper) readsRows(lsn pglogrepl.LSN) {
 
 // hasRows notes that the existing rows are stored.
 func (m *memo) hasRows() { m.Whole, m.Seeds = true, m.Seeding }
-
-// seeded returns those of Options.Seeds for which the existing rows were read to the end. There are none during the first reading,
-// while a gap is being closed, and without a memo.
-func (s *session) seeded() []uint32 {
-	if s.keeper == nil {
-		return nil
-	}
-	return slices.Clone(s.keeper.get().Seeds)
-}

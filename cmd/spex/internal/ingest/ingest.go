@@ -72,7 +72,7 @@ if every step that was read is stored. docs/ingest.md describes mappings.`,
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no server, and confirm nothing to the source")
 	cmd.Flags().BoolVar(&o.moreFollows, "more-follows", false, "let deadlines wait at the end of the input, since another run will bring later records")
 	cmd.Flags().StringArrayVar(&o.specs, "spec", nil, "with --dry-run: compare the mapping with the specification in this `file`, and convert values to its types; repeatable")
-	cmd.Flags().BoolVar(&o.readAgain, "read-again", false, "read the source from its start, and judge its instances anew; stop other copies first")
+	cmd.Flags().BoolVar(&o.readAgain, "read-again", false, "read the source from its start, and judge its instances anew; with PostgreSQL, read the rows that give totals. Stop other copies first")
 	o.gates.Flags(cmd)
 	cmd.Flags().StringVar(&o.metricsListen, "metrics-listen", "", "`host:port` for /metrics, /healthz and /readyz (default: none)")
 	o.log.Flags(cmd)

@@ -97,7 +97,7 @@ spec:
       volumes:
         - name: mapping
           configMap: {name: {{ $name }}}
-        - name: tmp # for large transactions of PostgreSQL
+        - name: tmp # for large transactions of PostgreSQL, and the rows that keys lead to
           emptyDir: {}
         {{- include "spex.clientVolumes" $client | nindent 8 }}
         {{- with .extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
