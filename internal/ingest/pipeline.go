@@ -17,6 +17,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/join"
 	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -58,6 +59,8 @@ type Options struct {
 	Look func(source.Place, *spexv1.TransitionRequest) error
 	// Specifications stand for those of a cluster, with Look.
 	Specifications []*typesv1.Specification
+	// Sampling is that of the source, with Look.
+	Sampling *schema.Sampling
 }
 
 // A Pipeline is one run of a mapping. Counts and Ready may be called concurrently with Run.
@@ -131,7 +134,7 @@ func New(o Options) (*Pipeline, error) {
 	for _, def := range o.Specifications {
 		p.specs.use(def.GetName(), def)
 	}
-	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
+	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Sampling: o.Sampling, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
 	if !options.ReadOnly {
 		options.Destination = &p.destination
 	}

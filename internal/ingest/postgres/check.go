@@ -72,8 +72,8 @@ func (f *findings) err(database string) error {
 	if !f.needsPerson {
 		statements = append(statements, f.publishing...)
 	}
+	who := "its owner"
 	if len(statements) > 0 {
-		who := "its owner"
 		if slices.ContainsFunc(statements, needsSuperuser.MatchString) {
 			who = "a superuser"
 		}
@@ -82,7 +82,7 @@ func (f *findings) err(database string) error {
 	for _, statement := range statements {
 		lines = append(lines, errors.New("  "+statement))
 	}
-	return fatal{errors.Join(lines...)} // the command line escapes all other line breaks
+	return fatal{&NotReady{f.problems, statements, who, f.needsPerson, lines}} // the command line escapes all other line breaks
 }
 
 // check reads the catalog, and returns a fatal error unless the tables can be read without harm.

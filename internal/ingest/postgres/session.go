@@ -238,6 +238,9 @@ func (s *session) look(ctx context.Context, conn *pgconn.PgConn) error {
 		s.noteGap("the connection ended, and its temporary slot with it")
 	}
 	s.hadSlot = true
+	if err := snap.limitToSample(ctx); err != nil {
+		return err
+	}
 	if err := s.reach(ctx, snap, span{}, source.Adoption{}); err != nil {
 		return err
 	}

@@ -25,6 +25,8 @@ type snapshot struct {
 	lsn  pglogrepl.LSN
 	tx   *db
 	rows spool
+	// sample is nil if all rows are read.
+	sample *sampler
 }
 
 func (s *snapshot) open(ctx context.Context, name string) error {
@@ -112,6 +114,9 @@ func (s *snapshot) prepare(ctx context.Context, sc *scan) error {
 		rows = fmt.Sprintf("%s where tableoid = %d and (%s) and", sc.table.quoted(), sc.part.OID, cmp.Or(found.Bounds, "true"))
 	}
 	sc.pages, sc.from = found.Pages, fmt.Sprintf("select %s from %s (%s)", strings.Join(columns, ", "), rows, cmp.Or(sc.table.Filter, "true"))
+	if s.sample != nil {
+		sc.pages = min(sc.pages, 1)
+	}
 	return s.finishQuery(ctx, sc)
 }
 
@@ -182,7 +187,7 @@ func (s *snapshot) read(ctx context.Context, kind source.Kind, at progress, save
 
 // fetch puts the records of a range of pages into s.rows.
 func (s *snapshot) fetch(ctx context.Context, sc *scan, page, end uint32) error {
-	result := s.tx.conn.ExecParams(ctx, fmt.Sprintf("%s and ctid >= '(%d,0)' and ctid < '(%d,0)'", sc.from, page, end), nil, nil, nil, nil)
+	result := s.tx.conn.ExecParams(ctx, sc.from+" and "+s.among(sc.part, page, end), nil, nil, nil, nil)
 	shape := newShape(s.Database, sc.table)
 	for _, f := range result.FieldDescriptions() {
 		shape.add(f.Name, f.DataTypeOID, false)

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"strconv"
 	"time"
+
+	"github.com/spexio/spex/internal/ingest/schema"
 )
 
 // A Source reads records.
@@ -36,6 +38,8 @@ type Options struct {
 	// ReadOnly is set for dry runs and discovery. The source confirms nothing, leaves
 	// nothing behind, and does not disturb a copy that ingests at the same time.
 	ReadOnly bool
+	// Sampling, with ReadOnly, has a database read only a sample of its existing rows. It may be nil.
+	Sampling *schema.Sampling
 	// Fields has the keys of each field of a record that the mapping names.
 	Fields [][]string
 	// IDFields has those of them that name instances.

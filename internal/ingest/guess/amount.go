@@ -1,0 +1,175 @@
+package guess
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/internal/ingest/schema"
+)
+
+var (
+	totalWords  = vocabularyOf("total amount grandtotal")
+	amountWords = vocabularyOf("subtotal price sum cost fee cent value principal shipping tax")
+	// neutralWords do not change what an amount is of.
+	neutralWords = vocabularyOf("grand cent minor in gross with incl including unit")
+	// Columns with countWords are no money, and those with mirrorWords follow the payments.
+	countWords  = vocabularyOf("id count quantity qty rate percent percentage weight number item attempt time second ms byte size page")
+	mirrorWords = vocabularyOf("paid payment received captured charged refunded due outstanding remaining balance authorized")
+	refundWords = vocabularyOf("refund chargeback credit reimbursement")
+)
+
+// An Amount is the sum or the product of some columns.
+type Amount struct {
+	Columns []string
+	Product bool
+	// Plain is set if its name or the sample leaves no doubt that it is the whole amount of its row.
+	Plain bool
+
+	// candidates has the columns that may be money, the likeliest first. It is empty if an option has chosen.
+	candidates []string
+}
+
+// Exists reports whether the table has an amount.
+func (a Amount) Exists() bool { return len(a.Columns) > 0 }
+
+// String returns the amount as its option has it.
+func (a Amount) String() string {
+	if a.Product {
+		return strings.Join(a.Columns, "*")
+	}
+	return strings.Join(a.Columns, "+")
+}
+
+func parseAmount(text string) Amount {
+	a := Amount{Product: strings.Contains(text, "*"), Plain: true}
+	for column := range strings.SplitSeq(strings.ReplaceAll(text, "*", "+"), "+") {
+		a.Columns = append(a.Columns, strings.TrimSpace(column))
+	}
+	return a
+}
+
+func isNumber(c schema.Column) bool {
+	return (c.Kind == schema.Integer || c.Kind == schema.Decimal) && !c.Generated
+}
+
+func quantityOf(t *schema.Table) string {
+	for _, c := range t.Columns {
+		if isNumber(c) && len(besides(c.Name, vocabularyOf("quantity qty ordered"))) == 0 && plain(c.Name) != "ordered" {
+			return c.Name
+		}
+	}
+	return ""
+}
+
+// amount guesses by names.
+func (p *Plan) amount(t *schema.Table, isLine bool) (a Amount) {
+	if chosen, ok := p.chosen[flagAmount][t]; ok && chosen == None {
+		return a
+	} else if ok {
+		return parseAmount(chosen)
+	}
+	own := vocabulary(words(t.Name))
+	// doubt is 0 for "total" and for "amount_cents", and grows with each word that narrows it.
+	doubt := func(name string) int {
+		n := 2 * len(besides(strings.ReplaceAll(plain(name), "with_tax", ""), totalWords, neutralWords, own))
+		if !totalWords.in(name) && !(vocabulary{"price", "subtotal"}).in(name) {
+			n++
+		}
+		return n
+	}
+	a.candidates = columnNames(t, func(c schema.Column) bool {
+		foreign := besides(c.Name, own)
+		return isNumber(c) && (totalWords.in(c.Name) || amountWords.in(c.Name)) && !slices.ContainsFunc(foreign, countWords.has) && !slices.ContainsFunc(foreign, mirrorWords.has) &&
+			!slices.Contains(t.Key, c.Name)
+	})
+	if len(a.candidates) == 0 {
+		return a
+	}
+	slices.SortStableFunc(a.candidates, func(x, y string) int { return doubt(x) - doubt(y) })
+	best := a.candidates[0]
+	a.Columns, a.Plain = []string{best}, doubt(best) == 0 || len(a.candidates) == 1
+	price := slices.IndexFunc(a.candidates, func(name string) bool { return (vocabulary{"price", "unit"}).in(name) && !(vocabulary{"total"}).in(name) })
+	if quantity := quantityOf(t); isLine && quantity != "" && price >= 0 && (doubt(best) > 0 || best == a.candidates[price]) {
+		a.Columns, a.Product = []string{quantity, a.candidates[price]}, true
+	}
+	return a
+}
+
+// of is only for comparing candidates, so it need not be exact.
+func (a Amount) of(row schema.Row) (value float64) {
+	for i, c := range a.Columns {
+		term, _ := strconv.ParseFloat(row[c], 64) // null counts as 0
+		if a.Product && i > 0 {
+			value *= term
+		} else {
+			value += term
+		}
+	}
+	return value
+}
+
+// isRefund reports whether the rows of a node give money back.
+func (n *Node) isRefund() bool { return refundWords.in(n.Table.Name) }
+
+// isMoney reports whether each row of a node moves an amount once.
+func (n *Node) isMoney() bool {
+	return n.Parent != nil && n.Role == Event && n.Amount.Exists() && !eventWords.ends(n.Table.Name)
+}
+
+// refineAmount takes the column, or the sum of two, that the payments of a row come to most often.
+func (p *Plan) refineAmount(n *Node) {
+	options := []Amount{n.Amount}
+	for _, a := range n.Amount.candidates {
+		options = append(options, Amount{Columns: []string{a}})
+	}
+	for i, a := range n.Amount.candidates {
+		for _, b := range n.Amount.candidates[i+1:] {
+			options = append(options, Amount{Columns: []string{a, b}})
+		}
+	}
+	best := 0
+	for _, child := range p.Nodes {
+		if !child.isMoney() || child.isRefund() || child.Owner() != n || n.Role == Line {
+			continue
+		}
+		paid := p.sums(child)
+		for _, a := range options {
+			matches := 0
+			for _, row := range p.sample.Rows[n.Table] {
+				if sum := paid[valuesOf(row, n.Table.Key)]; sum != 0 && math.Abs(a.of(row)-sum) < 1e-6 {
+					matches++
+				}
+			}
+			if matches > best && 2*matches > len(paid) {
+				best, n.Amount.Columns, n.Amount.Plain = matches, a.Columns, true
+			}
+		}
+	}
+}
+
+// sums adds the amounts of the rows that count, by the keys of their owners.
+func (p *Plan) sums(child *Node) map[string]float64 {
+	sums := map[string]float64{}
+	for _, row := range p.sample.Rows[child.Table] {
+		if child.Status == nil || slices.Contains(child.Counts, child.Status.stateOf(row[child.Status.Column])) {
+			sums[valuesOf(row, child.Columns)] += child.Amount.of(row)
+		}
+	}
+	for n := child; ; n = n.Parent {
+		onward := n.Parent.Columns
+		if n.Parent.Status != nil {
+			onward = n.Parent.Table.Key
+		}
+		above := map[string]float64{}
+		for _, row := range p.sample.Rows[n.Parent.Table] {
+			if sum, ok := sums[valuesOf(row, n.Targets)]; ok {
+				above[valuesOf(row, onward)] += sum
+			}
+		}
+		if sums = above; n.Parent.Status != nil {
+			return sums
+		}
+	}
+}

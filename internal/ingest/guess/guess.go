@@ -1,0 +1,293 @@
+// Package guess finds a workflow in the tables of a database: the status column of a table, the child tables with their amounts, times
+// and statuses, and the tables that keep a history. It writes the mapping for them, and proposes rules on their amounts.
+//
+// It is a pure function of a description of the tables, a sample of their rows, and the options. The sample only chooses among the
+// columns, states and tables that the description allows. So the SQL that prepares a database stays right while its rows change.
+package guess
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/ingest/schema"
+	"github.com/spexio/spex/internal/text/wording"
+)
+
+// None, as the value of an option, says that a table has no such thing.
+const None = "none"
+
+// Options overrule guesses. The keys of the maps are tables, with or without their schemas; "" is the table of the workflow.
+type Options struct {
+	// Status and Time have a column. Amount has a column, a sum such as a+b, or a product such as a*b.
+	Status, Time, Amount map[string]string
+	// Counts has the states in which a child's row counts for its parent, with commas between them.
+	Counts map[string]string
+	// History has a table.
+	History map[string]string
+	// Children has tables to take in, each with its column that leads to the parent, or with "".
+	Children map[string]string
+	// Without has tables to leave out.
+	Without []string
+}
+
+// A Plan is a workflow.
+type Plan struct {
+	// Nodes begins with the table of the workflow, and has parents before their children.
+	Nodes []*Node
+	// LeftOut has the tables that refer to the workflow, and are no part of it.
+	LeftOut []LeftOut
+
+	tables []*schema.Table
+	// chosen has the options by the name of their flag and by their table.
+	chosen map[string]map[*schema.Table]string
+	keys   map[*schema.Table][]schema.ForeignKey
+	sample schema.Sample
+}
+
+// LeftOut is a table with a reason.
+type LeftOut struct {
+	Table *schema.Table
+	Why   string
+}
+
+// A Node is a table of a workflow.
+type Node struct {
+	Table *schema.Table
+	// Name is that of one row. It names its specification, and its actions in that of its owner.
+	Name string
+	// The Columns of a row have the values of the Targets of its Parent, which is nil for the first node.
+	Parent           *Node
+	Columns, Targets []string
+	// Status is nil unless each row is an instance.
+	Status *Status
+	Role   Role
+	Amount Amount
+	// Counts has the states in which a row is a step of its owner. It is empty if the table has no status, or no state is known.
+	Counts []string
+	// Time is the column that says when a row was made, and Deleted the one that marks it as deleted. They may be empty.
+	Time, Deleted string
+	// History is nil unless a table has the earlier states of the rows.
+	History *History
+
+	histories []*History
+	// shared is set if its rows may belong to several parents.
+	shared bool
+}
+
+// Role says what the rows of a table are to their owner.
+type Role uint8
+
+const (
+	// Passage rows only lead somewhere, as those of a link table do.
+	Passage Role = iota
+	// Event rows count once, as payments and parcels do.
+	Event
+	// Line rows are added, changed and removed, as the items of a cart are.
+	Line
+)
+
+// Owner returns the nearest node above that has a status, or nil.
+func (n *Node) Owner() *Node {
+	for n = n.Parent; n != nil && n.Status == nil; n = n.Parent {
+	}
+	return n
+}
+
+// New guesses what the description tells. Refine must follow, with a sample of the Picks. root is one of the tables.
+func New(root *schema.Table, tables []*schema.Table, o Options) (*Plan, error) {
+	p := &Plan{tables: tables, keys: foreignKeys(tables), chosen: map[string]map[*schema.Table]string{}}
+	if err := p.choose(root, o); err != nil {
+		return nil, err
+	}
+	first := p.node(root)
+	switch {
+	case first.Status == nil:
+		return nil, noStatus(root)
+	case len(root.Key) == 0:
+		return nil, fmt.Errorf("%s has no primary key, so its rows cannot be told apart: give it one", root)
+	}
+	p.add(first)
+	p.grow()
+	return p, p.checkChosen()
+}
+
+// Refine takes a sample of the Picks.
+func (p *Plan) Refine(sample schema.Sample) error {
+	p.sample = sample
+	p.dropShared()
+	for _, n := range p.Nodes {
+		if n.Status == nil {
+			continue
+		}
+		if err := p.refineStatus(n); err != nil {
+			return err
+		}
+		if n.History = p.bestHistory(n); n.Parent != nil {
+			n.Counts = p.counts(n)
+		}
+	}
+	for _, n := range p.Nodes {
+		p.refineAmount(n)
+	}
+	return nil
+}
+
+// Picks says which rows the guesses need.
+func (p *Plan) Picks() []schema.Pick {
+	picks := p.MappedPicks()
+	for i, n := range p.Nodes {
+		for _, c := range n.Table.Columns {
+			if slices.Contains(n.Amount.candidates, c.Name) || slices.Contains(n.Amount.Columns, c.Name) || c.Name == n.Deleted {
+				picks[i].Read = append(picks[i].Read, c.Name)
+			}
+		}
+		if n.Status == nil {
+			continue
+		}
+		for _, s := range n.Status.candidates {
+			if picks[i].Read = append(picks[i].Read, s.Column); s.Lookup != nil {
+				picks = append(picks, schema.Pick{Table: s.Lookup, Read: []string{s.target, s.label}})
+			}
+		}
+		for _, h := range n.histories {
+			picks = append(picks, schema.Pick{Table: h.Table, From: n.Table, Columns: h.columns, Targets: h.targets, Read: h.reads()})
+		}
+	}
+	return picks
+}
+
+// MappedPicks says which rows of the mapping's tables make a sample: some rows of the first table, with all that belongs to them.
+func (p *Plan) MappedPicks() (picks []schema.Pick) {
+	for _, n := range p.Nodes {
+		pick := schema.Pick{Table: n.Table, Columns: n.Columns, Targets: n.Targets}
+		if n.Parent != nil {
+			pick.From = n.Parent.Table
+		}
+		picks = append(picks, pick)
+	}
+	return picks
+}
+
+// The flags of the options.
+const (
+	flagStatus, flagTime, flagAmount, flagCounts = "--status", "--time", "--amount", "--counts"
+	flagHistory, flagChild, flagWithout          = "--history", "--child", "--without"
+)
+
+// choose finds the tables of the options, and checks their columns.
+func (p *Plan) choose(root *schema.Table, o Options) error {
+	without := map[string]string{}
+	for _, name := range o.Without {
+		without[name] = None
+	}
+	var mistakes []string
+	for flag, values := range map[string]map[string]string{
+		flagStatus: o.Status, flagTime: o.Time, flagAmount: o.Amount, flagCounts: o.Counts, flagHistory: o.History, flagChild: o.Children, flagWithout: without,
+	} {
+		p.chosen[flag] = map[*schema.Table]string{}
+		for name, value := range values {
+			t, err := p.named(root, cmp.Or(name, root.String()))
+			if err == nil {
+				p.chosen[flag][t], err = value, p.checkChoice(root, flag, t, value)
+			}
+			if err != nil {
+				mistakes = append(mistakes, flag+": "+err.Error())
+			}
+		}
+	}
+	if len(mistakes) > 0 {
+		return OptionError{errors.New(slices.Min(mistakes))}
+	}
+	return nil
+}
+
+// An OptionError says that an option does not fit the tables.
+type OptionError struct{ error }
+
+func (p *Plan) checkChoice(root *schema.Table, flag string, t *schema.Table, value string) error {
+	columns := []string{value}
+	switch {
+	case t == root && slices.Contains([]string{flagCounts, flagChild, flagWithout, flagTime}, flag):
+		return fmt.Errorf("name a child table, and not %s", root.Name)
+	case value == None, flag == flagCounts && value != "", flag == flagChild && value == "":
+		return nil
+	case flag == flagCounts:
+		return errors.New("name at least one state")
+	case flag == flagHistory:
+		_, err := p.named(root, value)
+		return err
+	case flag == flagAmount && strings.Contains(value, "+") && strings.Contains(value, "*"):
+		return errors.New("write a sum or a product, and not both")
+	case flag == flagAmount:
+		columns = parseAmount(value).Columns
+	}
+	for _, name := range columns {
+		switch c := t.Column(name); {
+		case c == nil:
+			return fmt.Errorf("%s has no column %q: %s", t.Name, name, hint(name, columnNames(t, func(schema.Column) bool { return true })))
+		case flag == flagAmount && c.Kind != schema.Integer && c.Kind != schema.Decimal, flag == flagTime && !isTime(*c), flag == flagStatus && c.Kind == schema.JSON:
+			return fmt.Errorf("the column %s of %s has the type %s", name, t.Name, c.Type)
+		}
+	}
+	return nil
+}
+
+// checkChosen refuses an option that has had no effect.
+func (p *Plan) checkChosen() error {
+	for _, t := range p.tables {
+		n := p.nodeOf(t)
+		for _, flag := range []string{flagChild, flagStatus, flagTime, flagAmount, flagCounts, flagHistory} {
+			problem := ""
+			switch value, ok := p.chosen[flag][t]; {
+			case !ok || value == None:
+			case n == nil && flag == flagChild:
+				problem = fmt.Sprintf("no key of %s leads to a table of the workflow: name its column, as in --child %[1]s=COLUMN", t.Name)
+			case n == nil:
+				problem = fmt.Sprintf("%s is no table of the workflow: add --child %[1]s", t.Name)
+			case n.Status == nil && (flag == flagCounts || flag == flagHistory || flag == flagStatus):
+				problem = fmt.Sprintf("%s needs a status column and a primary key for that", t.Name)
+			case flag == flagHistory && len(n.histories) == 0:
+				problem = fmt.Sprintf("%s has no column that leads to %s, or none with a state", value, t.Name)
+			}
+			if problem != "" {
+				return OptionError{errors.New(flag + ": " + problem)}
+			}
+		}
+	}
+	return nil
+}
+
+// named prefers the schema of root.
+func (p *Plan) named(root *schema.Table, name string) (*schema.Table, error) {
+	name = strings.ReplaceAll(name, `"`, "")
+	var names []string
+	var found *schema.Table
+	for _, t := range p.tables {
+		if names = append(names, t.Name); t.String() == name || t.Name == name && (found == nil || t.Schema == root.Schema) {
+			found = t
+		}
+	}
+	if found == nil {
+		return nil, fmt.Errorf("there is no table %q beside %s: %s", name, root.Name, hint(name, names))
+	}
+	return found, nil
+}
+
+func hint(name string, known []string) string {
+	if len(known) > 20 {
+		return cmp.Or(wording.DidYouMean(name, known), "write its name as the database does")
+	}
+	return cmp.Or(wording.DidYouMean(name, known), "there are "+wording.List(known, "and"))
+}
+
+func columnNames(t *schema.Table, holds func(schema.Column) bool) (names []string) {
+	for _, c := range t.Columns {
+		if holds(c) {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}

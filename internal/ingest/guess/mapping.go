@@ -1,0 +1,344 @@
+package guess
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/internal/ingest/schema"
+	"github.com/spexio/spex/internal/text/termtext"
+)
+
+// SetAmount is the action that tells an instance its amount, and EditAmount the one that says that this has changed within a state.
+const SetAmount, EditAmount = "set_amount", "edit_amount"
+
+// Action returns the action that a row is to its owner.
+func (n *Node) Action() string {
+	if n.Role == Line {
+		return "change_" + n.Name
+	}
+	return "add_" + n.Name
+}
+
+// Correction returns the action that takes back an amount which has counted.
+func (n *Node) Correction() string { return "correct_" + n.Name }
+
+// A Stay is an action that keeps the state of an instance.
+type Stay struct {
+	Action string
+	// Of has the rows that it stands for.
+	Of *Node
+	// Edits is set if it changes amounts, and Anywhere if no state should forbid it.
+	Edits, Anywhere bool
+}
+
+// Stays returns the actions that the mapping has for the instances of a node, besides their changes of state.
+func (p *Plan) Stays(n *Node) (stays []Stay) {
+	if n.Amount.Exists() {
+		stays = append(stays, Stay{Action: SetAmount, Of: n, Anywhere: true}, Stay{Action: EditAmount, Of: n, Edits: true})
+	}
+	for _, child := range p.Nodes {
+		if child.Role == Passage || child.Owner() != n {
+			continue
+		}
+		if stays = append(stays, Stay{Action: child.Action(), Of: child, Edits: child.Role == Line}); child.isMoney() {
+			stays = append(stays, Stay{Action: child.Correction(), Of: child, Edits: true})
+		}
+	}
+	return stays
+}
+
+// Name returns the name of the mapping.
+func (p *Plan) Name() string {
+	name := strings.Trim(regexp.MustCompile(`[^a-z0-9_]+`).ReplaceAllString(strings.ToLower(p.Nodes[0].Table.Name), "_"), "_")
+	if name == "" {
+		return "rows"
+	}
+	return name[:min(len(name), 48)]
+}
+
+// A mappingText is a mapping while it is written.
+type mappingText struct {
+	*Plan
+	steps strings.Builder
+	// keys has the lines of the keys that the steps follow, by their tables.
+	keys map[string]string
+}
+
+// Mapping returns the file for spex ingest.
+func (p *Plan) Mapping() []byte {
+	m := &mappingText{Plan: p, keys: map[string]string{}}
+	var tables []string
+	for _, n := range p.Nodes {
+		if tables = append(tables, inFlow(n.Table.String())); n.Status != nil {
+			m.instance(n)
+		}
+		switch {
+		case n.Parent == nil:
+		case n.Role == Event:
+			m.event(n)
+		case n.Role == Line:
+			m.line(n)
+		}
+	}
+	text := fmt.Sprintf("# Which changes of rows are which steps. e.after is a row after its change, and e.before the row before it.\n"+
+		"name: %s\nsource:\n  postgres:\n    tables: [%s]\n", scalar(p.Name()), strings.Join(tables, ", "))
+	if len(m.keys) > 0 {
+		text += "keys:\n"
+	}
+	for _, table := range slices.Sorted(maps.Keys(m.keys)) {
+		text += fmt.Sprintf("  %s: {%s}\n", scalar(table), m.keys[table])
+	}
+	return []byte(text + "steps:" + m.steps.String())
+}
+
+// step writes a step with pairs of keys and values. It leaves out those without a value.
+func (m *mappingText) step(of, rows *Node, comment string, pairs ...string) {
+	fmt.Fprintf(&m.steps, "\n  # %s\n  - spec: %s\n    table: %s\n", termtext.Visible(comment), scalar(of.Name), scalar(rows.Table.Name))
+	for pair := range slices.Chunk(pairs, 2) {
+		if pair[1] != "" {
+			fmt.Fprintf(&m.steps, "    %s: %s\n", pair[0], pair[1])
+		}
+	}
+}
+
+const after, before = "e.after", "e.before"
+
+func (m *mappingText) instance(n *Node) {
+	id, state, amount := scalar(idOf(n, after, n.Table.Key)), n.Status.expression(after), m.amountOf(n, after)
+	var from, opening, parent string
+	if n.Amount.Exists() { // then the old rows are there anyway
+		from, opening = scalar(n.Status.expression(before)), fmt.Sprintf("{%s: {data: {amount: %s}}}", SetAmount, inFlow(amount))
+	}
+	if n.Parent != nil {
+		owner, _ := m.ownerOf(n)
+		parent = scalar(owner)
+	}
+	m.step(n, n, fmt.Sprintf("Each row of %s is an instance, whose state is in %s.", n.Table.Name, n.Status.Column),
+		"id", id, "state", scalar(state), "from", from, "begins", `e.op == "c"`, "parent", parent, "opening", opening)
+	if !n.Amount.Exists() {
+		return
+	}
+	was := m.amountOf(n, before)
+	changed := fmt.Sprintf(`e.op == "u" && %s != %s`, amount, was)
+	m.step(n, n, fmt.Sprintf("Rules read its present amount as last.%s.amount.", SetAmount),
+		"when", scalar(`e.op == "c" || `+changed), "id", id, "action", action(SetAmount), "data", "{amount: "+inFlow(amount)+"}", "on_delete", "skip")
+	m.step(n, n, "The amount changes, and the state does not.",
+		"when", scalar(fmt.Sprintf("%s && %s == %s", changed, field(after, n.Status.Column), field(before, n.Status.Column))),
+		"id", id, "action", action(EditAmount), "data", fmt.Sprintf("{amount: %s, old_amount: %s}", inFlow(amount), inFlow(was)), "on_delete", "skip")
+}
+
+func (m *mappingText) event(n *Node) {
+	owner := n.Owner()
+	id, linked := m.ownerOf(n)
+	counts := n.counting(after)
+	var data, at, onDelete string
+	if n.Amount.Exists() {
+		data = "{amount: " + inFlow(m.amountOf(n, after)) + "}"
+	}
+	if n.Time != "" && (n.Status == nil || m.chosen[flagTime][n.Table] != "") { // otherwise it counts later than it was made
+		at = scalar(field(after, n.Time))
+	}
+	if n.isMoney() {
+		onDelete = "{action: " + inFlow(n.Correction()) + "}"
+	}
+	comment := fmt.Sprintf("A row of %s counts once for its %s.", n.Table.Name, owner.Name)
+	if n.Status != nil {
+		comment = fmt.Sprintf("A row of %s counts once for its %s, when it has taken place. Are these the states for that?", n.Table.Name, owner.Name)
+	}
+	m.step(owner, n, comment, "once", scalar(all(slices.Concat(counts, linked)...)), "id", scalar(id), "action", action(n.Action()), "data", data, "time", at, "on_delete", onDelete)
+	if !n.isMoney() {
+		return
+	}
+	amount, was := m.amountOf(n, after), m.amountOf(n, before)
+	if len(counts) > 0 {
+		amount = fmt.Sprintf("(%s ? %s : 0)", all(counts...), amount)
+	} else if len(n.Amount.Columns) > 1 {
+		amount = "(" + amount + ")"
+	}
+	when := slices.Concat([]string{`e.op == "u"`}, n.counting(before), n.keyed(before), linked, []string{was + " != " + amount})
+	m.step(owner, n, "What has counted is changed or taken back.",
+		"when", scalar(all(when...)), "id", scalar(id), "action", action(n.Correction()), "data", "{amount: "+inFlow(was+" - "+amount)+"}")
+}
+
+func (m *mappingText) line(n *Node) {
+	id, linked := m.ownerOf(n)
+	value := func(row string, conditions []string) string {
+		if conditions = append(conditions, n.present(row)...); len(conditions) > 0 {
+			return fmt.Sprintf("(%s ? %s : 0)", all(conditions...), m.amountOf(n, row))
+		}
+		return m.amountOf(n, row)
+	}
+	now, was := value(after, nil), value(before, n.keyed(before))
+	difference := fmt.Sprintf(`(e.op == "d" ? 0 : %s) - (e.op == "c" ? 0 : %s)`, now, was)
+	m.step(n.Owner(), n, fmt.Sprintf("A row of %s is added, changed or removed. The amounts of these steps add up to that of all rows.", n.Table.Name),
+		"when", scalar(all(append(linked, fmt.Sprintf(`(e.op != "u" || %s != %s)`, now, was))...)), "id", scalar(id), "action", action(n.Action()),
+		"data", "{amount: "+inFlow(difference)+"}", "on_delete", "{action: "+inFlow(n.Action())+"}")
+}
+
+// ownerOf returns the id of a row's owner, and the conditions under which it has one. It declares the keys on the way.
+func (m *mappingText) ownerOf(n *Node) (id string, linked []string) {
+	row, linked := after, n.keyed(after)
+	for ; ; n = n.Parent {
+		parent := n.Parent
+		if parent.Status != nil && slices.Equal(slices.Sorted(slices.Values(n.Targets)), slices.Sorted(slices.Values(parent.Table.Key))) {
+			var columns []string
+			for _, c := range parent.Table.Key {
+				columns = append(columns, n.Columns[slices.Index(n.Targets, c)])
+			}
+			if row != after {
+				linked = append(linked, n.keyed(row)...)
+			}
+			return idOf(parent, row, columns), linked
+		}
+		name := parent.Name
+		if n.shared {
+			name = "link"
+		}
+		for n.Table.Column(name) != nil {
+			name += "_row"
+		}
+		m.keys[n.Table.Name] = inFlow(name) + ": " + inFlow(fmt.Sprintf("%s -> %s(%s)", strings.Join(n.Columns, ", "), parent.Table.Name, strings.Join(n.Targets, ", ")))
+		row = field(row, name)
+		if linked = append(linked, row+" != null"); parent.Status != nil {
+			return idOf(parent, row, parent.Table.Key), linked
+		}
+	}
+}
+
+// keyed returns the conditions under which a row has its key. Some programs insert a row first, and give it its key later.
+func (n *Node) keyed(row string) (conditions []string) {
+	for _, c := range n.Columns {
+		if !n.Table.Column(c).NotNull {
+			conditions = append(conditions, field(row, c)+" != null")
+		}
+	}
+	return conditions
+}
+
+// present returns the condition under which a row is not marked as deleted.
+func (n *Node) present(row string) []string {
+	switch {
+	case n.Deleted == "":
+		return nil
+	case n.Table.Column(n.Deleted).Kind == schema.Bool:
+		return []string{field(row, n.Deleted) + " != true"}
+	}
+	return []string{field(row, n.Deleted) + " == null"}
+}
+
+// counting returns the conditions under which a row counts.
+func (n *Node) counting(row string) []string {
+	if n.Status == nil {
+		return n.present(row)
+	}
+	state, states := n.Status.expression(row), n.Counts
+	if kind := n.Table.Column(n.Status.Column).Kind; state == field(row, n.Status.Column) && (kind != schema.Text || len(states) == 0) {
+		state = "string(" + state + ")"
+	}
+	if len(states) == 0 {
+		state, states = state+".lowerAscii()", []string{"settled", "paid", "succeeded", "captured", "completed", "shipped", "delivered"}
+	}
+	var quoted []string
+	for _, s := range states {
+		quoted = append(quoted, strconv.Quote(s))
+	}
+	if len(quoted) == 1 {
+		return append([]string{state + " == " + quoted[0]}, n.present(row)...)
+	}
+	return append([]string{state + " in [" + strings.Join(quoted, ", ") + "]"}, n.present(row)...)
+}
+
+// expression returns the state of a row. A value that the lookup table gets later stands for itself.
+func (s *Status) expression(row string) string {
+	value := field(row, s.Column)
+	text := value
+	if len(s.names) > 0 {
+		var pairs []string
+		for _, key := range slices.Sorted(maps.Keys(s.names)) {
+			pairs = append(pairs, strconv.Quote(key)+": "+strconv.Quote(s.names[key]))
+		}
+		text = fmt.Sprintf("{%s}[?string(%s)].orValue(string(%[2]s))", strings.Join(pairs, ", "), value)
+	} else if s.mayLack {
+		text = "string(" + value + ")"
+	}
+	switch {
+	case s.mayBeEmpty:
+		return fmt.Sprintf(`(%s == null || %[1]s == "" ? %q : %s)`, value, noState, text)
+	case s.mayLack:
+		return fmt.Sprintf("(%s == null ? %q : %s)", value, noState, text)
+	}
+	return text
+}
+
+// amountOf counts null as 0 in a column that is seen to have it, or may.
+func (m *mappingText) amountOf(n *Node, row string) string {
+	rows := m.sample.Rows[n.Table]
+	var terms []string
+	for _, c := range n.Amount.Columns {
+		term := field(row, c)
+		if !n.Table.Column(c).NotNull && (len(rows) < 100 || slices.ContainsFunc(rows, func(r schema.Row) bool { return r[c] == "" })) {
+			term = fmt.Sprintf("(%s == null ? 0 : %[1]s)", term)
+		}
+		terms = append(terms, term)
+	}
+	if n.Amount.Product {
+		return strings.Join(terms, " * ")
+	}
+	return strings.Join(terms, " + ")
+}
+
+// idOf returns the id of an instance, from the columns of a row that have its key.
+func idOf(n *Node, row string, columns []string) string {
+	var parts []string
+	for _, c := range columns {
+		parts = append(parts, "string("+field(row, c)+")")
+	}
+	return strconv.Quote(n.Name+"-") + " + " + strings.Join(parts, ` + ":" + `)
+}
+
+func all(conditions ...string) string {
+	if len(conditions) == 0 {
+		return "true"
+	}
+	return strings.Join(conditions, " && ")
+}
+
+func action(name string) string { return scalar(strconv.Quote(name)) }
+
+var (
+	identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	reserved   = vocabularyOf("in as break const continue else false for function if import let loop namespace null package return true var void while")
+	// needsQuotes finds more than the texts that YAML takes only with quotes.
+	needsQuotes = regexp.MustCompile(`^[^A-Za-z(]|: | #|[: ]$|^(?i:null|false|yes|no|on|off)$`)
+)
+
+// field selects a member, in the language of mappings and in that of rules.
+func field(of, name string) string {
+	if identifier.MatchString(name) && !reserved.has(name) {
+		return of + "." + name
+	}
+	return of + "[" + strconv.Quote(name) + "]"
+}
+
+// scalar writes a text for YAML.
+func scalar(text string) string {
+	switch {
+	case strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }):
+		return strconv.Quote(text)
+	case needsQuotes.MatchString(text):
+		return "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	}
+	return text
+}
+
+// inFlow is scalar within braces or brackets.
+func inFlow(text string) string {
+	if written := scalar(text); written != text || !strings.ContainsAny(text, ",[]{}?:") {
+		return written
+	}
+	return "'" + strings.ReplaceAll(text, "'", "''") + "'"
+}

@@ -1,0 +1,87 @@
+// Package schema describes the tables of a database, and samples of their rows. A source fills these types, and package guess reads them.
+package schema
+
+import "slices"
+
+// A Table is one that holds rows, or the root of a partitioned one.
+type Table struct {
+	Schema, Name string
+	Columns      []Column
+	// Key has the columns of the primary key.
+	Key         []string
+	ForeignKeys []ForeignKey
+	// Indexed has the first column of each index that can find any row.
+	Indexed []string
+}
+
+// String returns SCHEMA.TABLE, without quotes.
+func (t *Table) String() string { return t.Schema + "." + t.Name }
+
+// Column returns nil if the table has no column with the name.
+func (t *Table) Column(name string) *Column {
+	if i := slices.IndexFunc(t.Columns, func(c Column) bool { return c.Name == name }); i >= 0 {
+		return &t.Columns[i]
+	}
+	return nil
+}
+
+// A Column is one of a table.
+type Column struct {
+	Name string
+	Kind Kind
+	// Type is the name of its type in SQL.
+	Type               string
+	NotNull, Generated bool
+	// Default is an expression of SQL, or empty.
+	Default string
+	// Labels has the values of an enum.
+	Labels []string
+}
+
+// Kind is a family of types. It is empty for those that say nothing about a workflow.
+type Kind string
+
+// The kinds of columns. Time has a zone, and LocalTime has none.
+const (
+	Text      Kind = "text"
+	Integer   Kind = "integer"
+	Decimal   Kind = "decimal"
+	Bool      Kind = "bool"
+	UUID      Kind = "uuid"
+	JSON      Kind = "json"
+	Time      Kind = "time"
+	LocalTime Kind = "localtime"
+)
+
+// A ForeignKey leads from Columns to the Targets of the table To, which is written as by Table.String.
+type ForeignKey struct {
+	Columns []string
+	To      string
+	Targets []string
+}
+
+// A Pick selects rows of a table: those whose Columns have the values of the Targets in the rows that earlier picks have taken from the
+// table From. Without From, it takes a bounded number of the newest rows and of others.
+type Pick struct {
+	Table, From      *Table
+	Columns, Targets []string
+	// Read has the columns whose values are wanted, besides those that later picks follow.
+	Read []string
+}
+
+// A Row has the values of its columns as texts. Those that are null are absent.
+type Row map[string]string
+
+// A Sample is what some picks have found.
+type Sample struct {
+	Rows map[*Table][]Row
+	// Partial says, for a table, why the sample lacks rows that belong to it.
+	Partial map[*Table]string
+}
+
+// Sampling limits the existing rows that a source reads to those of some picks.
+type Sampling struct {
+	Picks []Pick
+	// Taken is called before the rows are put.
+	Taken func(Sample)
+}
