@@ -29,14 +29,14 @@ func NewTrial(def *typesv1.Specification) (*Trial, error) {
 }
 
 // Begin begins the next instance: in a state, or in the initial one if that is empty. It leaves out what only a cluster needs, such as
-// request ids. After a refusal there is no instance.
-func (t *Trial) Begin(id, state string, adopt bool, meta map[string]string, eventTime int64, eventClock bool) (refusal *Error) {
+// request ids. After a refusal there is no instance. An adopted instance may have a past.
+func (t *Trial) Begin(id, state string, adopt bool, past *statev1.PastPart, meta map[string]string, eventTime int64, eventClock bool) (refusal *Error) {
 	s, key := t.shard, Key{ID: id}
 	req := request{kind: requests.Init, given: given{eventTime: eventTime}, arrived: s.now}
 	if adopt {
 		req.kind = requests.Step
 		refusal = s.observe(key, nil, &statev1.Step{Key: key.Proto(), ToState: state, Observation: &statev1.Observation{
-			Mode: statev1.Observation_MODE_SNAPSHOT, Spec: t.spec.key.Name, SpecVersion: t.spec.key.Version, Meta: string(rules.DataOf(meta)), EventClock: eventClock,
+			Mode: statev1.Observation_MODE_SNAPSHOT, Spec: t.spec.key.Name, SpecVersion: t.spec.key.Version, Meta: string(rules.DataOf(meta)), EventClock: eventClock, Past: past,
 		}}, req).Err
 		t.current = s.record(key)
 		return refusal

@@ -11,6 +11,7 @@ import (
 	"unique"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/logs/eventlog"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
@@ -34,6 +35,9 @@ type Discovery struct {
 	first map[spec.Transition]bool
 	// stays has the actions of rows, which keep the state, with the states in which they were seen.
 	stays map[string]map[string]int64
+	// kept is nil unless rules are wanted.
+	kept     *keptInstances
+	notation eventlog.Notation
 	// Steps counts all steps. Untracked ones were past MaxDiscovered. Missed ones named another state to come
 	// from than their instance was in, which no specification allows.
 	Steps, Untracked, Missed int64
@@ -45,8 +49,7 @@ type tracked struct {
 	major, minor uint64
 }
 
-// NewDiscovery returns a Discovery for the steps of one specification.
-func NewDiscovery(name string) *Discovery {
+func newDiscovery(name string) *Discovery {
 	return &Discovery{
 		name: name, seed: maphash.MakeSeed(), instances: map[uint64]tracked{}, events: map[uint64]struct{}{},
 		counts: map[spec.Transition]int64{}, found: map[string]int64{}, first: map[spec.Transition]bool{},
@@ -54,12 +57,10 @@ func NewDiscovery(name string) *Discovery {
 	}
 }
 
-// Look takes a step; see Options.Look.
-func (d *Discovery) Look(at source.Place, step *spexv1.TransitionRequest) error {
-	if step.Spec != d.name || isAside(step) {
+func (d *Discovery) look(at source.Place, step *spexv1.TransitionRequest) error {
+	if step.Spec != d.name {
 		return nil
 	}
-	d.Steps++
 	for _, earlier := range step.Past.GetSteps() {
 		if earlier.Once != 0 {
 			d.noteStay(earlier.Action, tracked{}, false)
@@ -67,8 +68,15 @@ func (d *Discovery) Look(at source.Place, step *spexv1.TransitionRequest) error 
 	}
 	key := maphash.String(d.seed, step.Id)
 	in, known := d.instances[key]
-	switch {
-	case d.repeats(step, in, known), known && step.Snapshot:
+	repeated := !isAside(step) && d.repeats(step, in, known)
+	if d.kept != nil && !repeated {
+		d.kept.take(step)
+	}
+	if isAside(step) {
+		return nil
+	}
+	switch d.Steps++; {
+	case repeated, known && step.Snapshot:
 		return nil
 	case step.Once != nil:
 		d.noteStay(step.Action, in, known)
@@ -144,8 +152,8 @@ func (d *Discovery) noteStay(action string, in tracked, known bool) {
 	}
 }
 
-// Result returns the specification, and its YAML with a comment on each transition.
-func (d *Discovery) Result() (*spec.Specification, []byte, error) {
+// result returns the specification, and its YAML with a comment on each transition.
+func (d *Discovery) result() (*spec.Specification, []byte, error) {
 	if len(d.counts)+len(d.found) == 0 {
 		return nil, nil, fmt.Errorf("no step of %s was seen: watch for longer, or try the mapping with 'spex ingest --dry-run'", d.name)
 	}

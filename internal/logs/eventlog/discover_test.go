@@ -54,7 +54,7 @@ func TestDiscover(t *testing.T) {
 		{"an empty case adds nothing", []string{"", "A"}, "start", "start -A-> A"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s, err := Discover("orders", cases(tc.cases...))
+			s, _, err := Discover("orders", cases(tc.cases...))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -70,27 +70,27 @@ func TestDiscover(t *testing.T) {
 }
 
 func TestDiscoverErrors(t *testing.T) {
-	if _, err := Discover("a/b", cases("A")); err == nil {
+	if _, _, err := Discover("a/b", cases("A")); err == nil {
 		t.Error("bad name accepted")
 	}
-	if _, err := Discover("x", cases("", "")); !errors.Is(err, ErrEmpty) {
+	if _, _, err := Discover("x", cases("", "")); !errors.Is(err, ErrEmpty) {
 		t.Errorf("no events: %v", err)
 	}
-	if _, err := Discover("x", cases(">new A", "A", ">old A")); err == nil || !strings.Contains(err.Error(), `begins in "old" (line 3), and other cases in "new"`) {
+	if _, _, err := Discover("x", cases(">new A", "A", ">old A")); err == nil || !strings.Contains(err.Error(), `begins in "old" (line 3), and other cases in "new"`) {
 		t.Errorf("two beginnings: %v", err)
 	}
 	broken := errors.New("broken")
-	if _, err := Discover("x", func(yield func(Case, error) bool) { yield(Case{}, broken) }); !errors.Is(err, broken) {
+	if _, _, err := Discover("x", func(yield func(Case, error) bool) { yield(Case{}, broken) }); !errors.Is(err, broken) {
 		t.Errorf("got %v", err)
 	}
 	var many []string
 	for i := range spec.MaxTransitions {
 		many = append(many, fmt.Sprint("a", i))
 	}
-	if s, err := Discover("x", cases(many...)); err != nil || len(s.Transitions) != spec.MaxTransitions {
+	if s, _, err := Discover("x", cases(many...)); err != nil || len(s.Transitions) != spec.MaxTransitions {
 		t.Errorf("the most transitions: %v", err)
 	}
-	if _, err := Discover("x", cases(append(many, "b")...)); err == nil || !strings.Contains(err.Error(), "10000") {
+	if _, _, err := Discover("x", cases(append(many, "b")...)); err == nil || !strings.Contains(err.Error(), "10000") {
 		t.Errorf("one too many: %v", err)
 	}
 }
@@ -102,11 +102,11 @@ func TestDiscoverProperties(t *testing.T) {
 		texts := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) string {
 			return strings.Join(rapid.SliceOfN(rapid.SampledFrom([]string{"A", "B", "A>x", "start", "start_1", "__internal__>y"}), 1, 6).Draw(t, "events"), " ")
 		}), 1, 6).Draw(t, "cases")
-		s, err := Discover("orders", cases(texts...))
+		s, _, err := Discover("orders", cases(texts...))
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := Discover("orders", cases(texts...))
+		again, _, err := Discover("orders", cases(texts...))
 		if err != nil || fmt.Sprint(s) != fmt.Sprint(again) {
 			t.Fatalf("not deterministic: %v, %v", s, again)
 		}

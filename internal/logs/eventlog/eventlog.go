@@ -205,7 +205,9 @@ type Log struct {
 	// fields has a reader for each declared field that is no text.
 	fields map[string]*FieldReader
 	values *Values
-	span   span
+	// allFields is set by ReadAllFields.
+	allFields bool
+	span      span
 }
 
 // source reads one format. run yields cases until yield returns false or there are no
@@ -330,6 +332,9 @@ func (l *Log) meta(line int, values []string) (map[string]string, error) {
 		}
 		if out == nil {
 			out = make(map[string]string)
+		}
+		if l.allFields {
+			v = cutValue(v)
 		}
 		out[l.opts.Meta[i].Name()] = v
 	}

@@ -92,6 +92,9 @@ func (s *xesSource) wantMeta(m Meta) bool {
 
 // data checks the data of an event. cell returns the text for the i-th of Options.Data.
 func (l *Log) data(line int, cell func(i int) string) (rules.Data, error) {
+	if l.allFields {
+		return l.allData(line, cell)
+	}
 	fields := map[string]string{}
 	for i, m := range l.opts.Data {
 		if text := clean(cell(i)); text != "" {

@@ -137,6 +137,9 @@ func (l *Log) noteValues(line int) {
 
 // converted returns the data of an event as rules read them.
 func (l *Log) converted(d rules.Data, line int) (rules.Data, error) {
+	if l.allFields {
+		return d, nil
+	}
 	var changed map[string]string
 	for name, text := range d.All() {
 		value, err := l.read(name, text, line)

@@ -47,7 +47,7 @@ func TestRealLogs(t *testing.T) {
 					}
 				}
 			}
-			s, err := Discover("log", count(realLog(t, dir, tc.file, Options{Columns: tc.columns, MaxCases: tc.learn})))
+			s, _, err := Discover("log", count(realLog(t, dir, tc.file, Options{Columns: tc.columns, MaxCases: tc.learn})))
 			if err != nil {
 				t.Fatal(err)
 			}

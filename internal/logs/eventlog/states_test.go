@@ -59,7 +59,7 @@ func TestDiscoverWithOldStates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := Discover("order", l.Cases())
+	s, _, err := Discover("order", l.Cases())
 	if err != nil {
 		t.Fatal(err)
 	}

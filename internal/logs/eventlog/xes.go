@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"strings"
 
 	"github.com/spexio/spex/internal/logs/xmlscan"
@@ -358,6 +359,9 @@ func (s *xesSource) hold(id string, line int) error {
 	}
 	if c.Meta, err = s.log.meta(line, values); err != nil {
 		return err
+	}
+	if len(s.own.others) > 0 {
+		c.Meta = maps.Clone(s.own.others)
 	}
 	c.Events = s.list(full)
 	if len(c.Events) == 0 && c.Begin == nil {

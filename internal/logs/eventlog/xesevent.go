@@ -217,7 +217,13 @@ func (x *xesEvents) add(e xesEvent) (err error) {
 			return err
 		}
 	}
-	if len(x.log.opts.Data) > 0 {
+	if x.log.allFields {
+		e.data = rules.DataOf(x.values.others)
+		x.dataSpent += int64(len(e.data))
+		if err := x.log.spend(len(e.data), int(e.line)); err != nil {
+			return err
+		}
+	} else if len(x.log.opts.Data) > 0 {
 		data, err := x.log.data(int(e.line), func(i int) string {
 			text, _ := x.values.get(x.dataAt + i)
 			return text

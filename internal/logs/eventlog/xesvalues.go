@@ -14,6 +14,9 @@ type xesValues struct {
 	values [][]byte
 	has    []bool
 	all    []byte // the keys of all attributes, each after a zero byte
+	// others has the attributes that are not wanted, if keepsOthers is set.
+	others      map[string]string
+	keepsOthers bool
 }
 
 // want sets the keys of the wanted attributes. Their places are the arguments of get and bytes.
@@ -25,6 +28,7 @@ func (v *xesValues) want(keys ...string) {
 func (v *xesValues) reset() {
 	v.all = v.all[:0]
 	clear(v.has)
+	clear(v.others)
 }
 
 // take records the key of an attribute, and also its value if the key is wanted. attrs are those of its
@@ -47,10 +51,14 @@ func (v *xesValues) take(attrs []xmlscan.Attr) {
 	if !valued {
 		return
 	}
+	other := v.keepsOthers
 	for i, w := range v.wanted {
 		if string(key) == w {
-			v.values[i], v.has[i] = append(v.values[i][:0], value...), true
+			v.values[i], v.has[i], other = append(v.values[i][:0], value...), true, false
 		}
+	}
+	if other {
+		v.takeOther(key, value)
 	}
 }
 

@@ -51,6 +51,8 @@ type Finding struct {
 	Origin *model.Transition
 	// Tied is set if another order of events with equal times avoids the finding, and gives the case fewer.
 	Tied bool
+	// Existing is set if it is about Plan.Past.
+	Existing bool
 }
 
 // Events counts events by conformance.
@@ -168,7 +170,7 @@ func (j *Judge) store(trial *fsm.Trial, p *Plan) (stored int, refusal string) {
 	if !storable(p.Start.Time) {
 		return 0, outOfRange
 	}
-	if err := trial.Begin(p.ID, p.Start.State, p.Start.Adopted, p.Meta, nanos(p.Start.Time), j.timed); err != nil {
+	if err := trial.Begin(p.ID, p.Start.State, p.Start.Adopted, p.Past, p.Meta, nanos(p.Start.Time), j.timed); err != nil {
 		return 0, err.Message
 	}
 	step, before := &j.step, trial.Reports()
@@ -241,6 +243,7 @@ func (res *Result) add(p *Plan, s *fsm.Checked) {
 		}
 		f := at
 		f.Kind, f.Rule, f.Reason = kindsOfReports[found.GetKind()], found.GetRule(), found.GetExplanation()
+		f.Existing = found.GetExistingRows()
 		res.Findings = append(res.Findings, f)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -18,6 +19,8 @@ type Plan struct {
 	Steps []Step
 	// After is the sequence number of the step before Steps. It is 1, unless the case continues an instance.
 	After uint64
+	// Past, unless it is nil, is the whole past of an adopted instance. No log has one.
+	Past *statev1.PastPart
 }
 
 // Start is how an instance begins.

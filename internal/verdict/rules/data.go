@@ -26,10 +26,13 @@ func DataOf(fields map[string]string) Data {
 	slices.SortFunc(list, func(a, b field) int { return strings.Compare(a.name, b.name) })
 	b := make([]byte, 0, 128)
 	for _, f := range list {
-		b = appendText(appendText(b, f.name), f.text)
+		b = AppendField(b, f.name, f.text)
 	}
 	return Data(b)
 }
+
+// AppendField adds a field to the bytes of Data. Fields must be added in the order of their names.
+func AppendField(b []byte, name, text string) []byte { return appendText(appendText(b, name), text) }
 
 // Map is the inverse of DataOf. It returns nil without fields.
 func (d Data) Map() map[string]string {

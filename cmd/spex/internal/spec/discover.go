@@ -1,17 +1,19 @@
 package spec
 
 import (
+	"fmt"
 	"io"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/logfile"
-	"github.com/spexio/spex/internal/logs/eventlog"
+	"github.com/spexio/spex/internal/logs/logcheck"
+	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/sys/atomicfile"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -19,6 +21,7 @@ func newSpecDiscoverCommand(a *cli.App) *cobra.Command {
 	var f logfile.Flags
 	var name, out string
 	var watch cli.Duration
+	var rules bool
 	cmd := &cobra.Command{
 		Use:   "discover LOG|MAPPING",
 		Short: "Derive a specification from an event log, or from a running system",
@@ -26,17 +29,23 @@ func newSpecDiscoverCommand(a *cli.App) *cobra.Command {
 relation: the state is the last activity, unless --state names a column, and each
 step that occurs in the log is a transition. With --state, an event __initialisation__
 names the initial state. The specification has the line model: specification, so that every
-step is checked from the first one.
+step is checked from the first one. A note says which share of future steps is expected to be new.
+
+With --rules it also proposes timeouts and up to a dozen rules that held in at least 30
+instances and 99 of 100: what always follows and how soon, sums that are never exceeded,
+once only, the same value as before, and fields that are always there. Exceptions are named,
+since they may be faults. Weaker rules stand as comments.
 
 The YAML goes to stdout, or to the file of --out. With -o json the specification is
 printed as by 'spex spec get -o json'.
 ` + discoverMappingHelp + logfile.Help,
 		Example: "  spex spec discover orders.csv --name order --case order_id --activity status --timestamp at --out order.yaml\n" +
+			"  spex spec discover orders.csv --name order --rules\n" +
 			"  spex spec discover jobs.yaml --for 10m --out job.yaml",
 		Args: cli.ExactArgs("LOG"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if isMapping(args[0]) {
-				return discoverByMapping(c, a, args[0], name, out, time.Duration(watch))
+				return discoverByMapping(c, a, args[0], name, out, rules, time.Duration(watch))
 			} else if watch > 0 {
 				return cli.Usagef("--for is for a mapping, whose name ends in .yaml")
 			}
@@ -46,47 +55,77 @@ printed as by 'spex spec get -o json'.
 			if err := spec.CheckSpecName("--name", name); err != nil {
 				return cli.Usagef("%v", err)
 			}
-			return discoverSpec(a, args[0], name, out, f)
+			return discoverSpec(c, a, args[0], out, f, mine.LogOptions{Name: name, Rules: rules})
 		},
 	}
 	f.Register(cmd)
 	cmd.Flags().StringVar(&name, "name", "", "name of the specification (required for an event log)")
+	cmd.Flags().BoolVar(&rules, "rules", false, "also propose the rules and timeouts that held, and name their exceptions")
 	cmd.Flags().Var(&watch, "for", "how long to watch the source of a mapping (default 1m, or to the end of a file)")
 	cmd.Flags().StringVar(&out, "out", "", "write the YAML to this `file`")
 	return cmd
 }
 
-func discoverSpec(a *cli.App, path, name, out string, f logfile.Flags) error {
+func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f logfile.Flags, o mine.LogOptions) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(logfile.GCPercent))
 	log, err := f.Open(a, path)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	stop := logfile.ShowProgress(a, log)
-	s, err := eventlog.Discover(name, log.Cases())
-	stop()
+	o.Now, o.Progress = a.Now(), &mine.Progress{}
+	o.Reading = logcheck.Options{ActivityNamed: c.Flags().Changed("activity"), OldStateNamed: c.Flags().Changed("from-state")}
+	progress := a.StartProgress(func() string {
+		if done, total := log.Progress(); !o.Rules || o.Progress.Total.Load() == 0 && done != total {
+			return logfile.ProgressLine(done, total)
+		}
+		return miningProgress(o.Progress)
+	})
+	draft, err := mine.FromLog(c.Context(), log, o)
+	progress.Stop()
 	logfile.PrintNotes(a, log)
 	if err != nil {
 		return err
 	}
-	// The specification describes the whole log, so the model has nothing left to learn.
-	s.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
-	text, err := s.YAML()
-	if err != nil {
-		return err
-	}
-	return writeDiscovered(a, s, text, out)
+	return writeDiscovered(a, draft, out)
 }
 
-// writeDiscovered writes a specification and its YAML as the flags say.
-func writeDiscovered(a *cli.App, s *spec.Specification, text []byte, out string) (err error) {
+// miningProgress returns the line that a terminal shows once all is read.
+func miningProgress(p *mine.Progress) string {
+	done, total := p.Done.Load(), p.Total.Load()
+	if total == 0 {
+		return "looking for rules"
+	}
+	return fmt.Sprintf("checking the rules %s %s", cli.ProgressBar(done, total), cli.Plural(done, "instance"))
+}
+
+// noteDraft says what was discovered, how sure that is, and what breaks a proposed rule.
+func noteDraft(a *cli.App, d *mine.Draft) {
+	s, more := d.Spec, ""
+	if d.Instances > 0 {
+		more = fmt.Sprintf(", %s, %s", cli.Plural(len(d.Rules), "rule"), cli.Plural(len(d.Timeouts), "timeout"))
+	}
+	a.Notef("discovered %s: %s, %s%s", s.Name, cli.Plural(len(s.States()), "state"), cli.Plural(len(s.Transitions), "transition"), more)
+	a.Notef("%s", d.Sureness)
+	for _, note := range d.Notes {
+		a.Notef("%s", note)
+	}
+	for _, r := range slices.Concat(d.Rules, d.Timeouts) {
+		if r.Broken > 0 {
+			a.Notef("%s has %s, such as %s", r.Name, cli.Plural(r.Broken, "exception"), r.Exceptions[0])
+		}
+	}
+}
+
+// writeDiscovered writes a draft as the flags say.
+func writeDiscovered(a *cli.App, d *mine.Draft, out string) (err error) {
+	s, text := d.Spec, d.Text
 	if out != "" {
 		if err := atomicfile.WriteFile(out, text, 0o644); err != nil {
 			return err
 		}
 	}
-	a.Notef("discovered %s: %s, %s", s.Name, cli.Plural(len(s.States()), "state"), cli.Plural(len(s.Transitions), "transition"))
+	noteDraft(a, d)
 	switch {
 	case a.Options.Output == cli.OutputJSON:
 		return cli.WriteJSON(a.Stdout, specToJSON(s, 0))

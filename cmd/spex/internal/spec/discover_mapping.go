@@ -16,6 +16,7 @@ import (
 	ingestcmd "github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/text/wording"
 )
 
@@ -33,9 +34,9 @@ func isMapping(path string) bool {
 	return slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(path)))
 }
 
-func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, watch time.Duration) (err error) {
+func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, rules bool, watch time.Duration) (err error) {
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && !slices.Contains([]string{"name", "out", "for"}, f.Name) {
+		if f.Changed && !slices.Contains([]string{"name", "out", "for", "rules"}, f.Name) {
 			err = cli.Usagef("--%s is for event logs: a mapping names its fields itself", f.Name)
 		}
 	})
@@ -70,8 +71,9 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, wat
 		defer cancel()
 		defer time.AfterFunc(watch, cancel).Stop()
 	}
-	d := ingest.NewDiscovery(name)
-	options.Look = d.Look
+	all := ingest.NewDiscoveries(m, []string{name}, rules)
+	d := all[0]
+	options.Look = all.Look
 	a.EndsSlowly("writing the specification of what has been read", nil)
 	counts, err := ingestcmd.RunPipeline(ctx, a, options, "", true)
 	if err != nil {
@@ -84,9 +86,12 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, name, out string, wat
 	if d.Untracked > 0 {
 		a.Warnf("only %d instances were followed: %s of others may lack transitions", ingest.MaxDiscovered, cli.Plural(d.Untracked, "step"))
 	}
-	s, text, err := d.Result()
+	var checked mine.Progress
+	progress := a.StartProgress(func() string { return miningProgress(&checked) })
+	draft, err := d.Draft(context.WithoutCancel(ctx), a.Now(), &checked) // Ctrl-C has only ended the watch
+	progress.Stop()
 	if err != nil {
 		return err
 	}
-	return writeDiscovered(a, s, text, out)
+	return writeDiscovered(a, draft, out)
 }

@@ -1,0 +1,71 @@
+package ingest
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/logs/mine"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+// Discoveries discover several specifications of a mapping in one run.
+type Discoveries []*Discovery
+
+// NewDiscoveries returns a Discovery for each of some specifications of a mapping. With rules, their drafts get rules and timeouts.
+func NewDiscoveries(m *mapping.Mapping, names []string, rules bool) (all Discoveries) {
+	for _, name := range names {
+		d := newDiscovery(name)
+		if d.notation = m.Notation(); rules {
+			d.kept = &keptInstances{open: map[string]*keptInstance{}}
+		}
+		all = append(all, d)
+	}
+	return all
+}
+
+// Look takes a step; see Options.Look.
+func (all Discoveries) Look(at source.Place, step *spexv1.TransitionRequest) error {
+	for _, d := range all {
+		if err := d.look(at, step); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Draft returns the specification of what was seen until now, with a comment on each transition. progress may be nil.
+func (d *Discovery) Draft(ctx context.Context, now time.Time, progress *mine.Progress) (*mine.Draft, error) {
+	s, text, err := d.result()
+	if err != nil {
+		return nil, err
+	}
+	draft := &mine.Draft{Spec: s, Text: text, Sureness: mine.SurenessOf(d.taken)}
+	if d.kept == nil {
+		return draft, nil
+	}
+	if d.kept.left > 0 {
+		draft.Notes = append(draft.Notes, fmt.Sprintf("rules were neither mined from nor checked against %d steps and rows, for which there was no room", d.kept.left))
+	}
+	return draft, draft.AddRules(ctx, mine.Seen{
+		Count: len(d.kept.all), Instance: func(i int) mine.Instance { return d.kept.instance(i, now) }, Notation: d.notation, Progress: progress,
+	})
+}
+
+// taken yields how often each transition was taken, and each action that keeps a state.
+func (d *Discovery) taken(yield func(int64) bool) {
+	for _, n := range d.counts {
+		if !yield(n) {
+			return
+		}
+	}
+	for _, states := range d.stays {
+		for _, n := range states {
+			if !yield(n) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,170 @@
+package mine
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/spec"
+)
+
+// form is a kind of rule. Its weight says how much a rule of it tells a reader, and how seldom one holds by chance.
+type form struct {
+	name   string
+	weight float64
+}
+
+var (
+	equalForm     = form{"adds-up", 5}
+	boundForm     = form{"within-limit", 5}
+	dueForm       = form{"on-time", 5}
+	balanceForm   = form{"balanced", 4}
+	onlyForForm   = form{"only-for-some", 4}
+	oncePerForm   = form{"once-each", 4}
+	sameForm      = form{"same", 4}
+	deadlineForm  = form{"followed", 3.5}
+	onceForm      = form{"once", 3.5}
+	earlierForm   = form{"not-first", 3}
+	presenceForm  = form{"given", 2}
+	unchangedForm = form{"unchanged", 1.5}
+	timeoutForm   = form{"timeout", 1}
+)
+
+// candidate is a rule or a timeout that a finder has found.
+type candidate struct {
+	Rule
+	form form
+	// about is what its name and its description say besides the actions. The description has %s for these.
+	about, says string
+	// fields are those that it reads.
+	fields []*field
+	// totals is set if it reads earlier steps. It then implies a step with each of earlier before its own.
+	totals  bool
+	earlier []string
+	// operands are those of a comparison of amounts, sorted, and amounts has the action and the field of each sum among them.
+	operands []string
+	amounts  [][2]string
+	// opens, unless it is nil, is the condition of a deadline. limit is its length in seconds.
+	opens *condition
+	limit float64
+}
+
+func newCandidate(f form, a *action, key *field, t tally) *candidate {
+	c := &candidate{form: f, Rule: Rule{Rule: spec.Rule{Actions: []string{a.name}}, Support: t.seen - t.broken, Broken: t.broken}}
+	if key != nil {
+		c.Per, c.fields = []string{key.name}, []*field{key}
+	}
+	return c
+}
+
+// grade is how well a rule held.
+type grade int
+
+const (
+	refuted grade = iota
+	// nearly: it is worth a comment.
+	nearly
+	holds
+)
+
+// A rule holds with one exception in holdsShare instances, and nearly with one in nearlyShare.
+const holdsShare, nearlyShare = 100, 20
+
+func gradeOf(support, broken int) grade {
+	switch seen := support + broken; {
+	case support < MinSupport || broken > seen/nearlyShare:
+		return refuted
+	case broken > seen/holdsShare:
+		return nearly
+	}
+	return holds
+}
+
+// grade lets a rule that compares values have one exception more: it hardly holds by chance, so that is likely a fault.
+func (c *candidate) grade() grade {
+	g := gradeOf(c.Support, c.Broken)
+	if g == nearly && (c.form == equalForm || c.form == boundForm || c.form == sameForm || c.form == balanceForm) {
+		return gradeOf(c.Support, c.Broken-1)
+	}
+	return g
+}
+
+// strength grows with the support, and ever more slowly.
+func (c *candidate) strength() float64 { return c.form.weight * math.Log(float64(1+c.Support)) }
+
+// tally counts instances. The steps of one must be added in a row.
+type tally struct {
+	seen, broken int
+	// last and lastBroken are one more than the instance that was counted last.
+	last, lastBroken int
+}
+
+func (t *tally) add(instance int, held bool) {
+	if t.last != instance+1 {
+		t.seen, t.last = t.seen+1, instance+1
+	}
+	if !held && t.lastBroken != instance+1 {
+		t.broken, t.lastBroken = t.broken+1, instance+1
+	}
+}
+
+func (t *tally) grade() grade { return gradeOf(t.seen-t.broken, t.broken) }
+
+// hopeless reports whether so many instances have failed that the rest need not be read.
+func (t *tally) hopeless() bool { return t.broken > 8+t.seen/(nearlyShare/2) }
+
+var (
+	identifier = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+	reserved   = strings.Fields("true false null in as break const continue else for function if import let loop package namespace return var void while")
+)
+
+// path writes an operand such as sum.pay.amount.
+func path(root string, names ...string) string {
+	for _, name := range names {
+		if identifier.MatchString(name) && !slices.Contains(reserved, name) {
+			root += "." + name
+		} else {
+			root += "[" + strconv.Quote(name) + "]"
+		}
+	}
+	return root
+}
+
+// literal writes a value of a field that sorts.
+func literal(f *field, text string) string {
+	if f.kind == boolType {
+		return text
+	}
+	return strconv.Quote(text)
+}
+
+// plain returns a name for a description, which is a format. One of several words gets quotes.
+func plain(name string) string {
+	if strings.Contains(name, " ") {
+		name = "'" + name + "'"
+	}
+	return strings.ReplaceAll(name, "%", "%%")
+}
+
+// plainList joins names for a description.
+func plainList(names []string, conjunction string) string {
+	var list []string
+	for _, name := range names {
+		list = append(list, plain(name))
+	}
+	last := len(list) - 1
+	if last == 0 {
+		return list[0]
+	}
+	return strings.Join(list[:last], ", ") + " " + conjunction + " " + list[last]
+}
+
+// forEach begins a description with the key, if there is one.
+func forEach(key *field, says string) string {
+	if key == nil {
+		return strings.ToUpper(says[:1]) + says[1:]
+	}
+	return "For each " + plain(key.name) + ", " + says
+}

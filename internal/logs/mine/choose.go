@@ -1,0 +1,124 @@
+package mine
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/spec"
+)
+
+// withoutImplied removes the candidates that others imply, together with the transitions.
+func (s *sample) withoutImplied(found []*candidate) []*candidate {
+	timeouts, equals := map[string]float64{}, map[[2]string]bool{}
+	for _, c := range found {
+		if c.grade() != holds {
+			continue
+		} else if c.form == timeoutForm {
+			timeouts[c.State] = c.Timeout.Seconds()
+		} else if c.form == equalForm || c.form == sameForm {
+			equals[[2]string{c.Actions[0], c.about}] = true
+		}
+	}
+	var kept []*candidate
+	for i, c := range found {
+		implied := c.form == deadlineForm && s.timeoutsImply(c, timeouts) ||
+			c.form == balanceForm && slices.ContainsFunc(c.amounts, func(sum [2]string) bool { return equals[sum] })
+		for j, other := range found {
+			implied = implied || i != j && other.grade() >= c.grade() && other.implies(c) && (j < i || other.grade() > c.grade() || !c.implies(other))
+		}
+		if !implied {
+			kept = append(kept, c)
+		}
+	}
+	return kept
+}
+
+// implies reports whether a candidate says all that another one of the same action does.
+func (c *candidate) implies(other *candidate) bool {
+	if c.form == timeoutForm || !slices.Equal(c.Actions, other.Actions) {
+		return false
+	}
+	equality := func(c *candidate) bool { return c.form == equalForm || c.form == sameForm }
+	switch {
+	case other.form == earlierForm:
+		return c.form != earlierForm && slices.Equal(c.earlier, other.earlier) && (other.Per == nil || slices.Equal(c.Per, other.Per))
+	case other.form == boundForm:
+		return c.form == sameForm && c.about == other.about && len(other.operands) == 2
+	case equality(c) && equality(other):
+		return c.about == other.about || c.operands != nil && slices.Equal(c.operands, other.operands) && slices.Equal(c.Per, other.Per)
+	}
+	return false
+}
+
+// timeoutsImply reports whether an instance cannot avoid the expected step without a timeout, which comes about as soon.
+func (s *sample) timeoutsImply(c *candidate, timeouts map[string]float64) bool {
+	if c.Per != nil {
+		return false
+	}
+	from := s.targets(c.Actions[0])
+	if c.opens != nil && c.opens.field == nil {
+		from = []string{c.opens.value}
+	}
+	for state := range s.reach(from, c.Expect...) {
+		if limit, is := timeouts[state]; !is || limit > margin*c.limit {
+			return false
+		}
+	}
+	return true
+}
+
+// merged joins the candidates that differ only in their action. Deadlines stay apart, since one that is open keeps others from opening.
+func merged(found []*candidate) (list []*candidate) {
+	for _, c := range found {
+		i := slices.IndexFunc(list, func(o *candidate) bool {
+			return c.Require != "" && o.Require == c.Require && o.form == c.form && slices.Equal(o.Per, c.Per) && o.grade() == c.grade() && len(o.Actions) < spec.MaxRuleActions
+		})
+		if i < 0 {
+			list = append(list, c)
+			continue
+		}
+		if list[i].Actions = append(list[i].Actions, c.Actions...); c.Support > list[i].Support {
+			list[i].Support, list[i].Broken = c.Support, c.Broken
+		}
+	}
+	return list
+}
+
+// repetition is what is left of the strength of a rule for each stronger one of its form. Another kind of rule finds other faults.
+const repetition = 0.85
+
+// ranked sorts candidates, the strongest first.
+func ranked(found []*candidate) (list []*candidate) {
+	found = slices.Clone(found)
+	for worn := map[form]float64{}; len(found) > 0; {
+		score := func(c *candidate) float64 { return c.strength()*(1-worn[c.form]) + 1000*float64(c.grade()) }
+		top := 0
+		for i, c := range found {
+			if score(c) > score(found[top]) {
+				top = i
+			}
+		}
+		c := found[top]
+		worn[c.form] = 1 - (1-worn[c.form])*repetition
+		list, found = append(list, c), slices.Delete(found, top, top+1)
+	}
+	return list
+}
+
+// choose returns the strongest rules and timeouts that hold. A log gives each step all fields that rules read, so these are bounded too.
+func choose(found []*candidate) (chosen []*candidate) {
+	var read []*field
+	taken := map[bool]int{}
+	for _, c := range ranked(found) {
+		with, isTimeout := slices.Clone(read), c.form == timeoutForm
+		for _, f := range c.fields {
+			if !slices.Contains(with, f) {
+				with = append(with, f)
+			}
+		}
+		if c.grade() == holds && taken[isTimeout] < MaxProposed && len(with) <= spec.MaxDataFields {
+			chosen, read = append(chosen, c), with
+			taken[isTimeout]++
+		}
+	}
+	return chosen
+}

@@ -1,0 +1,21 @@
+// Package mine proposes the rules and timeouts that held in what a system did, for a specification whose transitions are known.
+// It serves event logs and the sources of mappings alike: both are instances in the form of a logcheck.Plan.
+//
+// # The way of a rule
+//
+// The search reads a sample of bounded size, in which rare actions are as well represented as frequent ones. Each form of rule has a
+// finder, which leaves out what the transitions imply. The finders only guess: they compute with floating point, and know little of
+// what Spex does with unknown values. So the judge of 'spex log check' then runs the best candidates on the sample, and those that
+// are to be proposed on all instances. Every count and exception in a Draft is its result.
+//
+// # Chance
+//
+// Much holds by chance. A comparison counts only if it often fails when its two sides come from different instances, and a bound only
+// if instances come near it.
+//
+// # What was not seen
+//
+// The totals of an adopted instance speak neither for nor against a rule, unless its past has them. The steps of a past have no order,
+// so they support only rules that need none. An instance that is younger than a deadline does not refute it, and a deadline needs
+// enough instances that are older: so it is never longer than the observation.
+package mine

@@ -1,0 +1,59 @@
+package mine
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/spec"
+)
+
+// graph answers what the transitions imply.
+type graph struct {
+	initial           string
+	leaving, byAction map[string][]spec.Transition
+}
+
+func newGraph(s *spec.Specification) graph {
+	g := graph{initial: s.InitialState, leaving: map[string][]spec.Transition{}, byAction: map[string][]spec.Transition{}}
+	for _, t := range s.Transitions {
+		g.leaving[t.From], g.byAction[t.Action] = append(g.leaving[t.From], t), append(g.byAction[t.Action], t)
+	}
+	return g
+}
+
+// reach returns the states that can be reached from some without certain actions.
+func (g graph) reach(from []string, without ...string) map[string]bool {
+	reached := map[string]bool{}
+	for todo := slices.Clone(from); len(todo) > 0; todo = todo[1:] {
+		if reached[todo[0]] {
+			continue
+		}
+		reached[todo[0]] = true
+		for _, t := range g.leaving[todo[0]] {
+			if !slices.Contains(without, t.Action) {
+				todo = append(todo, t.To)
+			}
+		}
+	}
+	return reached
+}
+
+// enables reports whether one of some states allows an action.
+func (g graph) enables(states map[string]bool, action string) bool {
+	return slices.ContainsFunc(g.byAction[action], func(t spec.Transition) bool { return states[t.From] })
+}
+
+// targets returns the states to which an action leads.
+func (g graph) targets(action string) (states []string) {
+	for _, t := range g.byAction[action] {
+		states = append(states, t.To)
+	}
+	return states
+}
+
+// repeats reports whether an action can happen twice.
+func (g graph) repeats(action string) bool { return g.enables(g.reach(g.targets(action)), action) }
+
+// needs reports whether an action can happen only after another one.
+func (g graph) needs(action, earlier string) bool {
+	return !g.enables(g.reach([]string{g.initial}, earlier), action)
+}

@@ -1,0 +1,134 @@
+package mine
+
+import "slices"
+
+// sameValues finds for each field of an action where its value comes from: the metadata, or an earlier step.
+func (s *sample) sameValues(a *action) (found []*candidate) {
+	for _, f := range a.fields {
+		var chosen *candidate
+		offer := func(c *candidate) {
+			if c != nil && (chosen == nil || c.grade() > chosen.grade() || c.grade() == chosen.grade() && c.Support > chosen.Support+chosen.Broken) {
+				chosen = c
+			}
+		}
+		for _, g := range s.meta {
+			if g.kind == f.kind && !f.isAmount() {
+				offer(sameAsMeta(a, f, g))
+			}
+		}
+		for _, key := range a.keysAndNone() {
+			for _, b := range s.actions {
+				if key != f && b.hasKey(key) && slices.Contains(b.fields, f) {
+					offer(s.sameAsLast(a, b, f, key))
+				}
+			}
+		}
+		if chosen != nil {
+			found = append(found, chosen)
+		}
+	}
+	return found
+}
+
+// agreement counts how often a field has an expected value.
+type agreement struct {
+	tally
+	steps  int
+	values map[string]int
+}
+
+func (g *agreement) add(instance int, text, expected string) {
+	if g.values == nil {
+		g.values = map[string]int{}
+	}
+	g.tally.add(instance, text == expected && text != "")
+	g.steps++
+	g.values[text]++
+}
+
+// tells reports whether the values agree, and differ enough between instances for that to be no chance.
+func (g *agreement) tells() bool {
+	most := 0
+	for _, n := range g.values {
+		most = max(most, n)
+	}
+	return g.grade() != refuted && g.steps-most >= max(5, g.steps/10)
+}
+
+func sameAsMeta(a *action, f, of *field) *candidate {
+	var g agreement
+	a.each(func(n int, in *instance, st *step) {
+		if !g.hopeless() {
+			g.add(n, st.data.get(f).text, in.meta.get(of).text)
+		}
+	})
+	if !g.tells() {
+		return nil
+	}
+	c := newCandidate(sameForm, a, nil, g.tally)
+	c.about, c.fields, c.Require = f.name, []*field{f, of}, path("data", f.name)+" == "+path("meta", of.name)
+	c.says = "The " + plain(f.name) + " of %s is the " + plain(of.name) + " of the instance."
+	return c
+}
+
+// sameAsLast compares a field with that of the latest step with an action b, if there was one. A past does not say which that is.
+func (s *sample) sameAsLast(a, b *action, f, key *field) *candidate {
+	var g agreement
+	var after tally
+	last := map[string]string{}
+	for n, in := range a.instances {
+		clear(last)
+		for i := range in.steps {
+			st := &in.steps[i]
+			if st.action != a && st.action != b {
+				continue
+			}
+			k, text := st.key(key), st.data.get(f).text
+			if earlier, is := last[k]; st.action == a && is {
+				g.add(n, text, earlier)
+				after.add(n, true)
+			} else if st.action == a && !in.adopted {
+				after.add(n, false)
+			}
+			if st.action == b {
+				last[k] = text
+			}
+		}
+		if g.hopeless() {
+			return nil
+		}
+	}
+	if !g.tells() {
+		return nil
+	}
+	c := newCandidate(sameForm, a, key, g.tally)
+	c.about, c.fields, c.totals = f.name, append(c.fields, f), true
+	c.Require = path("data", f.name) + " == " + path("last", b.name, f.name)
+	c.says = forEach(key, "the "+plain(f.name)+" of %s is that of the last "+plain(b.name)+" before it.")
+	switch {
+	case key == nil && a != b && s.needs(a.name, b.name):
+	case after.grade() == holds:
+		c.Require, c.earlier = path("count", b.name)+" > 0 && "+c.Require, []string{b.name}
+	default:
+		c.Require = path("count", b.name) + " == 0 || " + c.Require
+	}
+	return c
+}
+
+// unchanged finds that the columns which are the same in all events of a case stay so.
+func (s *sample) unchanged() (found []*candidate) {
+	for _, f := range s.meta {
+		if !f.copied || len(f.values) < 2 {
+			continue
+		}
+		c := &candidate{form: unchangedForm, about: f.name, fields: []*field{f}, says: "The " + plain(f.name) + " of an instance is the same at %s."}
+		c.Support, c.Require = len(s.instances), path("data", f.name)+" == "+path("meta", f.name)
+		for _, a := range s.actions {
+			if len(a.instances) > 0 {
+				c.Actions = append(c.Actions, a.name)
+			}
+		}
+		found = append(found, c)
+	}
+	return found
+}

@@ -1,0 +1,239 @@
+package mine
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/spec"
+)
+
+const (
+	// sampleInstances is how many instances with an action the search reads, and sampleSteps how many steps it reads in all.
+	sampleInstances, sampleSteps = 2000, 150_000
+	// maxKeys bounds the fields that are tried as the key of an action.
+	maxKeys = 4
+)
+
+// sample has the instances that the finders read.
+type sample struct {
+	graph
+	fields fields
+	// chosen has the places of instances among all that were seen.
+	chosen    []int
+	instances []*instance
+	// actions and meta are sorted by name. meta has the fields that nearly all instances have.
+	actions []*action
+	meta    []*field
+	// tick is the shortest time between two steps that is not 0, in seconds.
+	tick float64
+}
+
+type instance struct {
+	meta cells
+	// past has the steps without an order, which came before steps.
+	past, steps []step
+	adopted     bool
+	// told has the actions whose totals the past gives, and whole those of which it has every step.
+	told, whole []string
+	state       string
+	// begin and until are in seconds, and NaN without times.
+	begin, until float64
+}
+
+// knows reports whether the totals of an action are known.
+func (in *instance) knows(a *action) bool { return !in.adopted || slices.Contains(in.told, a.name) }
+
+// counts reports whether every step with an action is known.
+func (in *instance) counts(a *action) bool { return !in.adopted || slices.Contains(in.whole, a.name) }
+
+type step struct {
+	action *action
+	state  string
+	time   float64
+	data   cells
+}
+
+type action struct {
+	name string
+	// instances are those that have the action.
+	instances []*instance
+	// fields has those that nearly all its steps have, by name, and keys those of them that may tell its steps apart.
+	fields, keys []*field
+}
+
+// hasKey reports whether totals of the action can be kept by a key, which is nil for none.
+func (a *action) hasKey(key *field) bool { return key == nil || slices.Contains(a.fields, key) }
+
+// keysAndNone returns the keys to try.
+func (a *action) keysAndNone() []*field { return append([]*field{nil}, a.keys...) }
+
+func (st *step) key(f *field) string {
+	if f == nil {
+		return ""
+	}
+	return st.data.get(f).text
+}
+
+func seconds(t time.Time) float64 {
+	if t.IsZero() {
+		return math.NaN()
+	}
+	return float64(t.Unix()) + float64(t.Nanosecond())/1e9
+}
+
+func newSample(base *spec.Specification, seen Seen) *sample {
+	s := &sample{graph: newGraph(base), tick: math.Inf(1)}
+	picked := s.pick(seen)
+	s.fields = fieldsOf(picked, seen)
+	actions := map[string]*action{}
+	for _, name := range base.Actions() {
+		actions[name] = &action{name: name}
+		s.actions = append(s.actions, actions[name])
+	}
+	for i := range picked {
+		s.add(&picked[i], actions)
+	}
+	metas := map[*field]int{}
+	for _, in := range s.instances {
+		for _, c := range in.meta {
+			metas[c.field]++
+		}
+	}
+	s.meta = common(metas, len(s.instances))
+	for _, a := range s.actions {
+		a.findFields()
+	}
+	return s
+}
+
+// pick chooses instances at random, but the same in each run, as long as one of their actions or their first state needs more.
+func (s *sample) pick(seen Seen) (picked []Instance) {
+	have, steps := map[string]int{}, 0
+	var names []string
+	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(seen.Count) {
+		if steps >= sampleSteps {
+			break
+		}
+		in := seen.Instance(i)
+		names = append(names[:0], "\x00"+in.Start.State)
+		for _, st := range in.Steps {
+			names = append(names, st.Action)
+		}
+		for _, row := range in.Past.GetSteps() {
+			names = append(names, "\x01"+row.Action) // a past must not crowd out the few steps that were seen
+		}
+		if !slices.ContainsFunc(names, func(name string) bool { return have[name] < sampleInstances }) {
+			continue
+		}
+		steps += len(names)
+		slices.Sort(names)
+		for _, name := range slices.Compact(names) {
+			have[name]++
+		}
+		picked, s.chosen = append(picked, in), append(s.chosen, i)
+	}
+	slices.Sort(s.chosen)
+	return picked
+}
+
+// add decodes an instance. It ends at a gap, after which no total or wait is known.
+func (s *sample) add(seen *Instance, actions map[string]*action) {
+	in := &instance{
+		meta: s.fields.cells(rules.DataOf(seen.Meta)), adopted: seen.Start.Adopted, state: cmp.Or(seen.Start.State, s.initial),
+		whole: seen.Past.GetActions(), told: slices.Concat(seen.Past.GetActions(), seen.Past.GetOpeningActions()),
+		begin: seconds(seen.Start.Time), until: seconds(seen.Until),
+	}
+	take := func(to *[]step, name, state string, at float64, data rules.Data) {
+		a := actions[name]
+		if a == nil {
+			return
+		}
+		if n := len(a.instances); n == 0 || a.instances[n-1] != in {
+			a.instances = append(a.instances, in)
+		}
+		*to = append(*to, step{a, state, at, s.fields.cells(data)})
+	}
+	for _, row := range seen.Past.GetSteps() {
+		take(&in.past, row.Action, "", math.NaN(), rules.Data(row.Data))
+	}
+	before := in.begin
+	for i, st := range seen.Steps {
+		if st.From != "" {
+			in.until = before
+			break
+		}
+		at := seconds(seen.EventOf(i).Time)
+		if at > before {
+			s.tick = min(s.tick, at-before)
+		}
+		take(&in.steps, cmp.Or(st.Action, st.To), st.To, at, seen.Data(i))
+		before = at
+	}
+	s.instances = append(s.instances, in)
+}
+
+// each calls visit for the steps with an action, those of pasts too. n is the place of the instance in a.instances.
+func (a *action) each(visit func(n int, in *instance, st *step)) {
+	for n, in := range a.instances {
+		for _, steps := range [][]step{in.past, in.steps} {
+			for i := range steps {
+				if steps[i].action == a {
+					visit(n, in, &steps[i])
+				}
+			}
+		}
+	}
+}
+
+func (a *action) findFields() {
+	have, steps := map[*field]int{}, 0
+	a.each(func(_ int, _ *instance, st *step) {
+		steps++
+		for _, c := range st.data {
+			have[c.field]++
+		}
+	})
+	a.fields = slices.DeleteFunc(common(have, steps), func(f *field) bool { return f.copied })
+	parts := map[*field]int{}
+	for _, f := range a.fields {
+		if f.mayBeKey() && len(f.values) > 1 {
+			if parts[f] = a.parts(f); parts[f] >= len(a.instances) {
+				a.keys = append(a.keys, f)
+			}
+		}
+	}
+	slices.SortStableFunc(a.keys, func(f, g *field) int { return cmp.Compare(parts[g], parts[f]) })
+	a.keys = a.keys[:min(len(a.keys), maxKeys)]
+}
+
+// parts returns how many different values a field has among all steps of an instance, summed over the instances with the action.
+// It is 0 if the value is nearly always the same throughout an instance.
+func (a *action) parts(f *field) (sum int) {
+	values, several := map[string]bool{}, 0
+	for _, in := range a.instances {
+		clear(values)
+		for _, st := range slices.Concat(in.past, in.steps) {
+			if key := st.key(f); key != "" {
+				values[key] = true
+			}
+		}
+		if sum += len(values); len(values) > 1 {
+			several++
+		}
+	}
+	if several <= len(a.instances)/nearlyShare {
+		return 0
+	}
+	return max(sum, len(a.instances))
+}
+
+// common returns the fields that nearly all of n have, by name.
+func common(have map[*field]int, n int) []*field {
+	maps.DeleteFunc(have, func(_ *field, with int) bool { return n-with > n/nearlyShare })
+	return slices.SortedFunc(maps.Keys(have), func(f, g *field) int { return cmp.Compare(f.name, g.name) })
+}

@@ -1,0 +1,189 @@
+package mine
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/text/wording"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+const (
+	// maxNamed bounds the exceptions that a text names for one rule, and maxDescribed the actions that a description lists.
+	maxNamed, maxDescribed = 5, 4
+	// maxNameRunes bounds a part of the name of a rule.
+	maxNameRunes = 24
+)
+
+var noPartOfName = regexp.MustCompile(`[^\pL\pN_]+`)
+
+// name gives a candidate a name that is not taken.
+func (c *candidate) name(taken map[string]bool) {
+	part := func(name string) string {
+		runes := []rune(strings.ToLower(noPartOfName.ReplaceAllString(name, "-")))
+		return strings.Trim(string(runes[:min(len(runes), maxNameRunes)]), "-")
+	}
+	parts := []string{"", part(c.about), c.form.name}
+	if len(c.Actions) == 1 || len(c.Actions) > 1 && c.about == "" {
+		parts[0] = part(c.Actions[0])
+	}
+	switch c.form {
+	case earlierForm:
+		parts[1], parts[2] = "after", parts[1]
+	case onceForm, oncePerForm:
+		if c.about != "" {
+			parts[1], parts[2] = "once-per", parts[1]
+		}
+	}
+	name := strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), "-")
+	c.Name = name
+	for n := 2; taken[c.Name]; n++ {
+		c.Name = name + "-" + strconv.Itoa(n)
+	}
+}
+
+// describe sets the description, once the support is known.
+func (c *candidate) describe() {
+	switch n := len(c.Actions); {
+	case n == 0:
+		c.Says = strings.ReplaceAll(c.says, "%%", "%")
+	case n > maxDescribed:
+		c.Says = fmt.Sprintf(c.says, "step with one of these actions")
+	default:
+		c.Says = fmt.Sprintf(c.says, strings.ReplaceAll(plainList(c.Actions, "or"), "%%", "%"))
+	}
+	c.Description = c.Says + " " + c.Held()
+}
+
+// Held returns the support as a sentence.
+func (r *Rule) Held() string {
+	all := wording.Count(r.Support+r.Broken, "instance")
+	if r.Broken == 0 {
+		return "Held in all " + all + "."
+	}
+	held, _, _ := strings.Cut(wording.Count(r.Support, ""), " ")
+	return "Held in " + held + " of " + all + "."
+}
+
+// String says where the exception is, and what is wrong there.
+func (e Exception) String() string {
+	where := e.ID
+	if e.Line > 0 {
+		where += ", line " + strconv.Itoa(e.Line)
+	} else if e.Existing {
+		where += ", existing rows"
+	}
+	return where + ": " + e.Reason
+}
+
+// write adds the proposed candidates to the specification and its text, and the others to the text. with returns the specification
+// with some candidates.
+func (d *Draft) write(with func(...*candidate) *spec.Specification, proposed, others []*candidate) (err error) {
+	for _, c := range slices.Concat(proposed, others) {
+		c.describe()
+	}
+	d.Spec = with(proposed...)
+	t := text{with: with}
+	if t.plain, err = with().YAML(); err != nil {
+		return err
+	}
+	fmt.Fprintf(&t, "# The rest held in %s. Remove what only happened to hold. Exceptions may be faults of the system.\n", wording.Count(d.Instances, "instance"))
+	if len(proposed)+len(others) == 0 {
+		t.Reset()
+		fmt.Fprintf(&t, "# No rule or timeout held in enough of %s.\n", wording.Count(d.Instances, "instance"))
+	}
+	isTimeout := func(c *candidate) bool { return c.form == timeoutForm }
+	t.section("timeouts", only(proposed, isTimeout, true), only(others, isTimeout, true))
+	t.data(d.Spec, with(others...))
+	t.section("rules", only(proposed, isTimeout, false), only(others, isTimeout, false))
+	for _, c := range proposed {
+		if isTimeout(c) {
+			d.Timeouts = append(d.Timeouts, c.Rule)
+		} else {
+			d.Rules = append(d.Rules, c.Rule)
+		}
+	}
+	for _, c := range others {
+		d.Others = append(d.Others, c.Rule)
+	}
+	d.Text = fmt.Appendf(nil, "%s# For these transitions, %s.\n\n%s", d.Text, d.Sureness, t.Bytes())
+	return t.err
+}
+
+func only(list []*candidate, test func(*candidate) bool, want bool) []*candidate {
+	return slices.DeleteFunc(slices.Clone(list), func(c *candidate) bool { return test(c) != want })
+}
+
+// text is the YAML that follows the transitions. Package spec writes each element, so that all is quoted as it must be.
+type text struct {
+	bytes.Buffer
+	with func(...*candidate) *spec.Specification
+	// plain is the YAML without candidates.
+	plain []byte
+	err   error
+}
+
+// lines returns the lines of a specification below its last heading.
+func (t *text) lines(s *spec.Specification, heading string) []string {
+	all, err := s.YAML()
+	if err != nil {
+		t.err = err
+		return nil
+	}
+	_, below, _ := strings.Cut("\n"+string(all[len(t.plain):]), "\n"+heading+":\n")
+	return slices.Collect(strings.Lines(below))
+}
+
+// heading writes the heading of a section. It is a comment if all its elements are.
+func (t *text) heading(name string, active, all int) {
+	if active > 0 {
+		t.WriteString(name + ":\n")
+	} else if all > 0 {
+		t.WriteString("# " + name + ":\n")
+	}
+}
+
+func (t *text) section(heading string, proposed, others []*candidate) {
+	t.heading(heading, len(proposed), len(proposed)+len(others))
+	for i, c := range slices.Concat(proposed, others) {
+		indent := "  "
+		if i >= len(proposed) {
+			if indent = "  # "; i == len(proposed) {
+				t.WriteString("  # Not proposed: these are weaker, or have more exceptions.\n")
+			}
+		}
+		for _, line := range t.lines(t.with(c), heading) {
+			if c.form == timeoutForm {
+				line = strings.TrimSuffix(line, "\n") + "  # " + c.Held() + "\n"
+			}
+			t.WriteString(indent + line[len("  "):])
+		}
+		named := c.Exceptions[:min(len(c.Exceptions), maxNamed)]
+		for _, e := range named {
+			fmt.Fprintf(t, "%s  # not in %s\n", indent, termtext.Visible(strings.Join(strings.Fields(e.String()), " ")))
+		}
+		if more := c.Broken - len(named); more > 0 {
+			fmt.Fprintf(t, "%s  # nor in %d more\n", indent, more)
+		}
+	}
+}
+
+// data declares the fields of the proposed rules, and as comments those that only the others read.
+func (t *text) data(proposed, others *spec.Specification) {
+	maps.DeleteFunc(others.Data, func(name string, _ typesv1.DataType) bool { return proposed.Data[name] != 0 })
+	t.heading("data", len(proposed.Data), len(proposed.Data)+len(others.Data))
+	for i, s := range []*spec.Specification{proposed, others} {
+		declared := t.with()
+		declared.Data = s.Data
+		for _, line := range t.lines(declared, "data") {
+			t.WriteString([]string{"  ", "  # "}[i] + line[len("  "):])
+		}
+	}
+}

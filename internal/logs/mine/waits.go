@@ -1,0 +1,117 @@
+package mine
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+)
+
+const (
+	// margin is how many times the longest wait a limit is.
+	margin = 3
+	// shortestLimit is in seconds. Clocks may differ by that much.
+	shortestLimit = 60
+)
+
+// wait is the time that an instance waited for a step, in seconds. It is still waiting unless met is set.
+type wait struct {
+	instance int
+	from     float64
+	// until is when the step came, and end when the observation of the instance ended.
+	until, end float64
+	met        bool
+}
+
+// limit is how long a wait may take, with the instances that are old enough to have broken it.
+type limit struct {
+	seconds float64
+	// usual is the median of the waits.
+	usual float64
+	tally
+}
+
+// limitOf fits a limit to waits that are ordered by instance. It is margin times the longest one, apart from a few that are beyond
+// the limit of all others.
+func (s *sample) limitOf(waits []wait) (l limit) {
+	var lengths []float64
+	for _, w := range waits {
+		if length := w.until - w.from; w.met && !math.IsNaN(length) {
+			lengths = append(lengths, length)
+		}
+	}
+	if len(lengths) < MinSupport || math.IsInf(s.tick, 0) {
+		return l
+	}
+	slices.Sort(lengths)
+	of := func(longest float64) float64 { return roundedUp(max(shortestLimit, margin*s.tick, margin*longest)) }
+	last := len(lengths) - 1 - len(lengths)/holdsShare
+	for last+1 < len(lengths) && lengths[last+1] <= of(lengths[last]) {
+		last++
+	}
+	if l.seconds, l.usual = of(lengths[last]), lengths[len(lengths)/2]; l.seconds > maxLimit.Seconds() {
+		return limit{}
+	}
+	l.tally = brokenBy(l.seconds, waits)
+	return l
+}
+
+// brokenBy counts the instances that are old enough to have broken a limit, and those that did.
+func brokenBy(seconds float64, waits []wait) (t tally) {
+	for _, w := range waits {
+		if w.from+seconds <= w.end && !math.IsNaN(w.until) {
+			t.add(w.instance, w.met && w.until-w.from <= seconds)
+		}
+	}
+	return t
+}
+
+const maxLimit = 100 * 365 * 24 * time.Hour
+
+// unitOf returns the unit in which a limit is written.
+func unitOf(seconds float64) (size float64, name string) {
+	switch {
+	case seconds >= 2*86400:
+		return 86400, "d"
+	case seconds >= 3600:
+		return 3600, "h"
+	}
+	return 60, "m"
+}
+
+func roundedUp(seconds float64) float64 {
+	size, _ := unitOf(seconds)
+	return math.Ceil(seconds/size) * size
+}
+
+func (l limit) String() string {
+	size, name := unitOf(l.seconds)
+	return strconv.Itoa(int(l.seconds/size)) + name
+}
+
+// timeouts finds the states that instances leave in time.
+func (s *sample) timeouts() (found []*candidate) {
+	stays := map[string][]wait{}
+	for n, in := range s.instances {
+		state, since := in.state, in.begin
+		for i, st := range in.steps {
+			if st.state == state {
+				continue
+			}
+			if i > 0 || st.time != since { // else only this step shows that the instance exists
+				stays[state] = append(stays[state], wait{n, since, st.time, in.until, true})
+			}
+			state, since = st.state, st.time
+		}
+		stays[state] = append(stays[state], wait{instance: n, from: since, end: in.until})
+	}
+	for _, state := range slices.Sorted(maps.Keys(stays)) {
+		if l := s.limitOf(stays[state]); l.grade() != refuted {
+			c := &candidate{form: timeoutForm, about: state, says: "An instance leaves " + plain(state) + " within " + l.String() + "."}
+			c.State, c.Timeout, c.Support, c.Broken = state, time.Duration(l.seconds)*time.Second, l.seen-l.broken, l.broken
+			found = append(found, c)
+		}
+	}
+	return found
+}
