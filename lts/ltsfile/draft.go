@@ -157,16 +157,21 @@ func (d *draft) tooManyStates(line int) error {
 	return d.src.fail(line, nil, fmt.Sprintf("there are more than %d states", d.o.MaxStates), "raise the limit")
 }
 
+// internalNames returns the names of the internal action.
+func (d *draft) internalNames() []string {
+	switch {
+	case d.o.Tau != nil:
+		return d.o.Tau
+	case d.tau != nil:
+		return d.tau
+	}
+	return defaultTau
+}
+
 // relabel returns the labels in the alphabet for the labels of the draft. It interns visible labels
 // in the order of their names.
 func (d *draft) relabel(alphabet *lts.Alphabet) []lts.Label {
-	tau := d.o.Tau
-	if tau == nil {
-		tau = d.tau
-	}
-	if tau == nil {
-		tau = defaultTau
-	}
+	tau := d.internalNames()
 	order := make([]int32, 0, len(d.labels))
 	for id := range d.labels {
 		order = append(order, int32(id))

@@ -59,7 +59,10 @@ func FuzzDOT(f *testing.F) {
 func FuzzMermaid(f *testing.F) {
 	fuzz(f, Mermaid, "stateDiagram-v2\n[*] --> a\na --> b : x\nb --> a : i\nb --> [*]\n",
 		"---\nt: x\n---\n%% c\nstateDiagram\nstate \"x #34;y#quot;\" as s1\ns2 : z\nnote left of a\n q\nend note\nnote right of a : b\ndirection LR\naccDescr {\n}\n[*] --> s1:::red\ns1-->s2:a:b-->c",
-		"stateDiagram-v2\nstate a {\n", "stateDiagram-v2\n[*] --> a : x")
+		"stateDiagram-v2\nstate a {\n", "stateDiagram-v2\n[*] --> a : x",
+		"stateDiagram-v2\n[*] --> g : new\nstate \"G\" as g {\n[*] --> a\na --> h\nstate h {\n[*] --> b\nb --> [*] : x<br/>y\n}\nh --> [*]\n}\ng --> c\ng --> [*] : z\nstate c <<choice>>\nc --> g : again\nc --> d\nd : text",
+		"# Title\n\n~~~mermaid\n%%{init: {\n}}%%\nstateDiagram %% c\n[*]\n[*]:::k --> a;\nstate c [[choice]]\na --> c\nc --> c\n~~~\ntext",
+		"stateDiagram-v2\nstate a {\nb\n--\nc\n}\nstate f <<fork>>")
 }
 
 func FuzzJSON(f *testing.F) {

@@ -40,7 +40,8 @@ const (
 	// DOT is a Graphviz digraph whose edges have labels. An edge from a node that is not drawn
 	// marks the initial state.
 	DOT Format = "dot"
-	// Mermaid is a stateDiagram-v2.
+	// Mermaid is a stateDiagram-v2, alone or in a fenced block of Markdown. The reader replaces choices
+	// and states that contain others by the transitions that they stand for; see Options.Note.
 	Mermaid Format = "mermaid"
 	// JSON is an object with the fields initial, states, tau and transitions.
 	JSON Format = "json"
@@ -112,6 +113,18 @@ type Options struct {
 	MaxBytes                                                         int64
 	// If Stats is not nil, a reader that succeeds fills it in.
 	Stats *Stats
+	// If Note is not nil, a reader that succeeds tells it where the system says more or less than the
+	// file does, in the order of the lines. Only Mermaid diagrams have such places.
+	Note func(Note)
+}
+
+// Note tells how a reader took a part of a file.
+type Note struct {
+	// Line is the first line to which the note applies. It counts from 1.
+	Line    int
+	Message string
+	// Hint says what to write if something else was meant.
+	Hint string
 }
 
 // Stats has facts about a file that cannot be seen in the system.

@@ -119,7 +119,7 @@ command line, and 3 when a file cannot be read or the result is not found within
 	}
 	flags := reportFlagsOf(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		left, right, err := loadPair(args[0], args[1], systems)
+		left, right, err := loadPair(a, args[0], args[1], systems)
 		if err != nil {
 			return err
 		}

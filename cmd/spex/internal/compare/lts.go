@@ -22,7 +22,7 @@ import (
 func NewLTSCommand(a *cli.App) *cobra.Command {
 	var drawn systemOptions
 	draw := look.NewSystemDrawCommand(a, func(path string) (*lts.System, error) {
-		f, err := loadSystem(path, drawn)
+		f, err := loadSystem(a, path, drawn)
 		if err != nil {
 			return nil, err
 		}
@@ -64,7 +64,7 @@ classes (of branching bisimilarity) cover the reachable states.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			infos := []ltsInfoJSON{}
 			for _, path := range args {
-				f, err := loadSystem(path, systems)
+				f, err := loadSystem(a, path, systems)
 				if err != nil {
 					return err
 				}
@@ -208,7 +208,7 @@ them, give --identifiers too.`,
 		Example: "  spex lts convert order.yaml order.mmd\n  spex lts convert order.mmd order.yaml\n  spex lts convert order.spex - --to dot\n  spex lts convert order.yaml order.aut --tau-out tau --identifiers",
 		Args:    cli.ExactArgs("IN", "OUT"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			f, err := loadSystem(args[0], systems)
+			f, err := loadSystem(a, args[0], systems)
 			if err != nil {
 				return err
 			}
@@ -238,7 +238,7 @@ The equivalence is one of strong, dpbranching and branching.`,
 			if lts.Equivalence(e) > lts.Branching {
 				return cli.Usagef("-e %s: use strong, dpbranching or branching", lts.Equivalence(e))
 			}
-			f, err := loadSystem(args[0], systems)
+			f, err := loadSystem(a, args[0], systems)
 			if err != nil {
 				return err
 			}
@@ -283,7 +283,7 @@ func newLTSDotCommand(a *cli.App) *cobra.Command {
 		Example: "  spex lts dot order.yaml | dot -Tsvg > order.svg",
 		Args:    cli.ExactArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			f, err := loadSystem(args[0], systems)
+			f, err := loadSystem(a, args[0], systems)
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/inputs"
 	"github.com/spexio/spex/internal/verdict/specfile"
 	"github.com/spexio/spex/lts"
 	"github.com/spexio/spex/lts/ltsfile"
@@ -22,6 +24,8 @@ type systemFile struct {
 	path string
 	// internal is the name of the internal action in this kind of file.
 	internal string
+	// notes tell how a diagram was taken.
+	notes []ltsfile.Note
 }
 
 // systemFormats lists the known endings, for messages about other files.
@@ -44,8 +48,17 @@ func (o systemOptions) names() []string {
 	return nil
 }
 
-// loadSystem reads one file of any kind that holds a transition system.
-func loadSystem(path string, o systemOptions) (*systemFile, error) {
+// loadSystem reads one file of any kind that holds a transition system, and shows its notes.
+func loadSystem(a *cli.App, path string, o systemOptions) (*systemFile, error) {
+	f, err := readSystem(path, o)
+	if err == nil {
+		inputs.NoteDiagram(a, path, f.notes)
+	}
+	return f, err
+}
+
+// readSystem is loadSystem without output.
+func readSystem(path string, o systemOptions) (*systemFile, error) {
 	out := &systemFile{path: path, internal: "tau"}
 	if len(o.tau) > 0 {
 		out.internal = o.tau[0]
@@ -89,10 +102,12 @@ func (out *systemFile) read(o systemOptions) error {
 		return nil
 	default:
 		format, known := ltsfile.FormatOf(path)
-		if !known {
+		if inputs.IsMarkdown(path) {
+			format = ltsfile.Mermaid
+		} else if !known {
 			return fmt.Errorf("%s: the ending %q does not show the kind of the file: the name must end in %s", path, ext, systemFormats)
 		}
-		out.System, err = ltsfile.Read(path, f, format, ltsfile.Options{Tau: o.names()})
+		out.System, err = ltsfile.Read(path, f, format, ltsfile.Options{Tau: o.names(), Note: func(n ltsfile.Note) { out.notes = append(out.notes, n) }})
 		return err
 	}
 }
@@ -113,16 +128,18 @@ func whyNoSystem(initials []string) string {
 }
 
 // loadPair reads two systems concurrently and gives them a common alphabet.
-func loadPair(a, b string, o systemOptions) (left, right *systemFile, err error) {
+func loadPair(app *cli.App, a, b string, o systemOptions) (left, right *systemFile, err error) {
 	var files [2]*systemFile
 	var errs [2]error
-	runBoth(func(i int) { files[i], errs[i] = loadSystem([]string{a, b}[i], o) })
+	runBoth(func(i int) { files[i], errs[i] = readSystem([]string{a, b}[i], o) })
 	for _, err := range errs {
 		if err != nil {
 			return nil, nil, err
 		}
 	}
 	left, right = files[0], files[1]
+	inputs.NoteDiagram(app, a, left.notes)
+	inputs.NoteDiagram(app, b, right.notes)
 	left.System, right.System = lts.Align(left.System, right.System)
 	return left, right, nil
 }

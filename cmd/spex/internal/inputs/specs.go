@@ -95,8 +95,9 @@ func parseSpec(a *cli.App, file string) (*spec.Specification, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	s, err := DecodeSpec(name, data)
+	s, notes, err := DecodeSpec(name, data)
 	if err == nil {
+		NoteDiagram(a, name, notes)
 		noteAnyState(a, name, data, s)
 	}
 	return s, data, err
@@ -113,17 +114,32 @@ func ReadSpecDocument(a *cli.App, file string) (name string, data []byte, err er
 }
 
 // DecodeSpec reads a specification from YAML, or from a Mermaid state diagram if the name of the file says so.
-func DecodeSpec(file string, data []byte) (*spec.Specification, error) {
-	if format, _ := ltsfile.FormatOf(file); format != ltsfile.Mermaid {
-		return compile.Parse(file, data)
+// The notes tell how it took the diagram.
+func DecodeSpec(file string, data []byte) (s *spec.Specification, notes []ltsfile.Note, err error) {
+	if format, _ := ltsfile.FormatOf(file); format != ltsfile.Mermaid && !(IsMarkdown(file) && bytes.Contains(data, []byte("stateDiagram"))) {
+		s, err = compile.Parse(file, data)
+		return s, nil, err
 	}
-	system, err := ltsfile.Read(file, bytes.NewReader(data), ltsfile.Mermaid, ltsfile.Options{MaxTransitions: spec.MaxTransitions, MaxName: spec.MaxNameBytes})
+	system, err := ltsfile.Read(file, bytes.NewReader(data), ltsfile.Mermaid, ltsfile.Options{
+		MaxTransitions: spec.MaxTransitions, MaxName: spec.MaxNameBytes, Note: func(n ltsfile.Note) { notes = append(notes, n) },
+	})
 	if e, ok := errors.AsType[*ltsfile.SyntaxError](err); ok {
-		return nil, &spec.ParseError{File: file, Line: e.Line, Message: e.Message, Hint: e.Hint}
+		return nil, nil, &spec.ParseError{File: file, Line: e.Line, Message: e.Message, Hint: e.Hint}
 	} else if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return SpecOfSystem(file, system)
+	s, err = SpecOfSystem(file, system)
+	return s, notes, err
+}
+
+// IsMarkdown reports whether a file has the name of a Markdown page, which may hold a Mermaid state diagram.
+func IsMarkdown(file string) bool { return strings.EqualFold(filepath.Ext(file), ".md") }
+
+// NoteDiagram shows how the diagram in a file was taken.
+func NoteDiagram(a *cli.App, file string, notes []ltsfile.Note) {
+	for _, n := range notes {
+		a.Notef("%s:%d: %s (%s)", file, n.Line, n.Message, n.Hint)
+	}
 }
 
 // SpecOfSystem returns a specification that checks every step against a system, and is named after a file.

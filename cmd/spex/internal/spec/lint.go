@@ -54,12 +54,15 @@ func lintSpec(a *cli.App, file string) (lintJSON, error) {
 	if err != nil {
 		return out, err
 	}
-	s, err := inputs.DecodeSpec(name, data)
+	s, notes, err := inputs.DecodeSpec(name, data)
 	if err != nil {
 		out.Findings = append(out.Findings, parseFinding(err))
 		return out, nil
 	}
 	out.Name, out.Valid = s.Name, true
+	for _, n := range notes {
+		out.Findings = append(out.Findings, findingJSON{Severity: string(spec.Note), Code: "DIAGRAM", Line: n.Line, Message: n.Message, Hint: n.Hint})
+	}
 	for _, f := range append(compile.Lint(s), inputs.LintDocument(s, data)...) {
 		out.Findings = append(out.Findings, findingJSON{Severity: string(f.Severity), Code: f.Code, Message: f.Message, Hint: f.Hint})
 	}

@@ -42,8 +42,8 @@ func newSpecApplyCommand(a *cli.App) *cobra.Command {
 		Short: "Apply specifications, or new versions of them",
 		Long: `Apply specifications to the namespace, and new versions of those that changed. The
 command reads and checks all files before it applies the first one. "-" reads standard input.
-A file that ends in .mmd or .mermaid is a flat Mermaid state diagram: the specification is
-named after the file, and every step is checked.
+A file that ends in .mmd or .mermaid is a Mermaid state diagram, and one that ends in .md
+may hold one: the specification is named after the file, and every step is checked.
 
 It shows the warnings of 'spex spec lint'. For a new version it shows the transitions, rules
 and timeouts that changed, which acceptances still hold, and how many instances keep another
