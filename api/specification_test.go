@@ -24,6 +24,8 @@ func TestNewFieldsNeedTheirFeatureLevel(t *testing.T) {
 		{&typesv1.Specification{Parts: []*typesv1.SpecificationPart{{Name: "p"}}}, 3},
 		{&typesv1.Specification{CauseTimeout: durationpb.New(time.Minute)}, 3},
 		{&typesv1.Specification{CauseTimeout: durationpb.New(time.Minute), FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}, 3},
+		{&typesv1.Specification{Rules: []*typesv1.Rule{{Program: []*typesv1.Instruction{{Op: "when"}}}}}, 9},
+		{&typesv1.Specification{Rules: []*typesv1.Rule{{Program: []*typesv1.Instruction{{Op: "state"}}}}}, 9},
 		{&typesv1.Specification{Stays: []*typesv1.Stay{{}}}, 9},
 		{&typesv1.Specification{Parts: []*typesv1.SpecificationPart{{Stays: []*typesv1.Stay{{}}}}}, 9},
 	} {

@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"google.golang.org/grpc/codes"
+
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -96,7 +98,33 @@ func (c *Client) RejectDeviations(ctx context.Context, r Review) (*spexv1.Reject
 // the newest version. It returns at most limit events, newest first. Limit 0 means all events that
 // the cluster keeps, which are the last 100.
 func (c *Client) ModelHistory(ctx context.Context, spec string, specVersion uint64, limit int) (*spexv1.ListModelHistoryResponse, error) {
-	req := historyRequest(c.opts.Namespace, spec, specVersion, limit)
+	return c.modelHistory(ctx, historyRequest(c.opts.Namespace, spec, specVersion, limit))
+}
+
+// Acceptances reads the acceptances that are in force in one version of a specification, in the order of their transitions;
+// specVersion 0 means the newest version. Unlike ModelHistory it has all of them, however old they are.
+func (c *Client) Acceptances(ctx context.Context, spec string, specVersion uint64) (list []*spexv1.AcceptedTransition, err error) {
+	req := historyRequest(c.opts.Namespace, spec, specVersion, 1)
+	for req.Acceptances = true; ; {
+		resp, err := c.modelHistory(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		page := resp.GetAcceptances()
+		if page == nil {
+			return nil, &Error{
+				Code: codes.FailedPrecondition, Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
+				Message: "the server is of a release that cannot list acceptances: upgrade it",
+			}
+		}
+		if list = append(list, page.GetAccepted()...); !page.GetMore() || len(page.GetAccepted()) == 0 {
+			return list, nil
+		}
+		req.SpecVersion, req.AcceptancesAfter = resp.GetModel().GetSpecVersion(), list[len(list)-1].GetTransition()
+	}
+}
+
+func (c *Client) modelHistory(ctx context.Context, req *spexv1.ListModelHistoryRequest) (*spexv1.ListModelHistoryResponse, error) {
 	return unary(ctx, c, call{name: "ListModelHistory"}, req, func(ep *endpoint) rpc[spexv1.ListModelHistoryRequest, spexv1.ListModelHistoryResponse] {
 		return spexv1.NewModelServiceClient(ep.conn).ListModelHistory
 	})

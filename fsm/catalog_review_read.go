@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // ReviewView is a person's decision about a transition.
@@ -67,11 +68,31 @@ func (c *Catalog) ModelHistory(key SpecKey) ([]*statev1.ModelEvent, ModelStatus,
 	return m.history, m.status(), true
 }
 
+// Acceptances lists up to limit acceptances of a model in the order of their transitions, after one of these unless that is nil.
+func (c *Catalog) Acceptances(key SpecKey, after *typesv1.Transition, limit int) (list []*statev1.ReviewRecord) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if m, ok := c.models.Get(&catalogModel{key: key}); ok {
+		first := transitionOf(after)
+		m.reviews.Ascend(&review{t: first}, func(r *review) bool {
+			if r.accepted && r.t != first {
+				list = append(list, r.record())
+			}
+			return len(list) < limit
+		})
+	}
+	return list
+}
+
+func (r *review) record() *statev1.ReviewRecord {
+	return &statev1.ReviewRecord{
+		Transition: transitionProto(r.t), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.at, ExpiresAt: r.expiresAt,
+	}
+}
+
 func (m *catalogModel) reviewRecords(emit func(*statev1.Record) error) error {
 	if err := each(m.reviews, func(r *review) error {
-		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: &statev1.ReviewRecord{
-			Transition: transitionProto(r.t), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.at, ExpiresAt: r.expiresAt,
-		}}})
+		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
 	}); err != nil {
 		return err
 	}

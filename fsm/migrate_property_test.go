@@ -18,8 +18,8 @@ func oneOf(t *rapid.T, list ...string) string { return rapid.SampledFrom(list).D
 func drawTill(t *rapid.T) string {
 	list := rapid.Permutation([]string{
 		oneOf(t, covered, "{name: covered, action: take, require: sum.take.n <= sum.put.n}", "{name: covered, action: take, require: data.n < last.put.n}"),
-		"{name: once, action: put, per: [" + oneOf(t, "k", "n") + "], require: count.put == 0}",
-		"{name: soon, action: put, expect: lock, within: " + oneOf(t, "5m", "2m") + "}",
+		"{name: once, action: put, " + oneOf(t, "", "when: data.n > 1, ", "when: count.take > 0, ") + "per: [" + oneOf(t, "k", "n") + "], require: count.put == 0}",
+		"{name: soon, action: put, " + oneOf(t, "", "", "when: state == 'open', ", "when: sum.put.n > 1, ") + "expect: lock, within: " + oneOf(t, "5m", "2m") + "}",
 		"{name: back, action: take, per: [k], within: 4m, expect: " + oneOf(t, "put", "[put, take]") + "}",
 	}).Draw(t, "rules")
 	return oneOf(t, "", "  - {from: locked, action: put, to: locked}\n") + byName + withRules(list[rapid.IntRange(0, 3).Draw(t, "without"):]...) +

@@ -95,7 +95,7 @@ var syntaxHints = []struct {
 	hint string
 }{
 	{regexp.MustCompile(`(from:|\[)\s*\*\s*([,}]|$)`), `put the star in quotes: "*"`},
-	{regexp.MustCompile(`require:\s+!`), negationHint},
-	{regexp.MustCompile(`(require|within):\s+[^\s']`), "check the indentation, and put the whole expression in single quotes"},
+	{regexp.MustCompile(`(require|when):\s+!`), negationHint},
+	{regexp.MustCompile(`(require|within|when):\s+[^\s']`), "check the indentation, and put the whole expression in single quotes"},
 	{regexp.MustCompile(`-->`), "'spex spec apply' and 'spex lts convert' read a Mermaid diagram from a file that ends in .mmd"},
 }

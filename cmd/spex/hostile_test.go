@@ -243,6 +243,7 @@ var hostileCommands = map[string][]string{
 	"spex spec delete":          {"a"},
 	"spex spec discover":        {"LOG", "--name", allowed, "--case", "case", "--activity", "activity"},
 	"spex spec get":             {"a"},
+	"spex spec amend":           {"FILE"},
 	"spex spec lint":            {"FILE"},
 	"spex spec schema":          {},
 	"spex spec list":            {},

@@ -45,6 +45,8 @@ type naiveCondition struct {
 	// unlessFirst, if set, is an action: the rule holds until there was such a step.
 	unlessFirst string
 	perKey      bool
+	// exempt, if set, is a state in which the rule does not apply.
+	exempt string
 }
 
 type naiveDeadline struct {
@@ -52,6 +54,7 @@ type naiveDeadline struct {
 	actions, expect []string
 	within          int // absent: until the time in the field due
 	perKey          bool
+	exempt          string // as in naiveCondition
 }
 
 // record is a row of a log. What the log does not have is empty.
@@ -278,7 +281,7 @@ func (d naiveDeadline) judge(steps []happening, end int, v *verdict) {
 		delete(open, key)
 	}
 	for _, h := range steps {
-		closes, opens := slices.Contains(d.expect, h.action), slices.Contains(d.actions, h.action)
+		closes, opens := slices.Contains(d.expect, h.action), slices.Contains(d.actions, h.action) && (d.exempt == "" || h.state != d.exempt)
 		if !d.perKey {
 			h.key = "all"
 		}
@@ -308,7 +311,7 @@ func (c naiveCondition) counts(action string) bool {
 
 func (c naiveCondition) judge(steps []happening, seenAll bool, v *verdict) {
 	for i, h := range steps {
-		applies := slices.Contains(c.actions, h.action)
+		applies := slices.Contains(c.actions, h.action) && (c.exempt == "" || h.state != c.exempt)
 		if c.perKey && h.key == "" && (applies || c.counts(h.action)) { // every action that a rule mentions needs the key
 			v.unchecked = append(v.unchecked, c.name)
 			continue

@@ -77,7 +77,7 @@ func (d dice) spec(name string) naiveSpec {
 		s.conditions = append(s.conditions, c)
 	}
 	for i := range 2 + d.IntN(2) {
-		s.deadlines = append(s.deadlines, naiveDeadline{fmt.Sprint("soon", i), d.actions(), d.actions(), oneOf(d, d.limit(), d.limit(), d.limit(), absent), d.oneIn(3)})
+		s.deadlines = append(s.deadlines, naiveDeadline{fmt.Sprint("soon", i), d.actions(), d.actions(), oneOf(d, d.limit(), d.limit(), d.limit(), absent), d.oneIn(3), ""})
 	}
 	for _, state := range someStates[:4] {
 		if d.oneIn(3) {
@@ -87,6 +87,7 @@ func (d dice) spec(name string) naiveSpec {
 	if d.oneIn(2) {
 		s.pause = d.limit()
 	}
+	s.conditions[0].exempt, s.deadlines[0].exempt = s.edges[len(s.edges)-1].to, s.edges[len(s.edges)-2].to
 	return s
 }
 
@@ -177,15 +178,18 @@ func (s naiveSpec) yaml() string {
 	}
 	text += "rules:\n"
 	per := map[bool]string{true: ", per: [key]"}
+	when := func(exempt string) string {
+		return map[bool]string{true: ", when: state != '" + exempt + "'"}[exempt != ""]
+	}
 	for _, c := range s.conditions {
 		require := termsText(c.left) + " <= " + termsText(c.right)
 		if c.unlessFirst != "" {
 			require = "count." + c.unlessFirst + " == 0 || " + require
 		}
-		text += fmt.Sprintf("  - {name: %s, action: [%s], require: '%s'%s}\n", c.name, strings.Join(c.actions, ", "), require, per[c.perKey])
+		text += fmt.Sprintf("  - {name: %s, action: [%s], require: '%s'%s}\n", c.name, strings.Join(c.actions, ", "), require, per[c.perKey]+when(c.exempt))
 	}
 	for _, d := range s.deadlines {
-		text += fmt.Sprintf("  - {name: %s, action: [%s], expect: [%s], within: %s%s}\n", d.name, strings.Join(d.actions, ", "), strings.Join(d.expect, ", "), limitText(d.within), per[d.perKey])
+		text += fmt.Sprintf("  - {name: %s, action: [%s], expect: [%s], within: %s%s}\n", d.name, strings.Join(d.actions, ", "), strings.Join(d.expect, ", "), limitText(d.within), per[d.perKey]+when(d.exempt))
 	}
 	var stays []string
 	for _, state := range someStates {

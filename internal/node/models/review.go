@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -75,5 +76,22 @@ func (n *Service) ListModelHistory(ctx context.Context, req *spexv1.ListModelHis
 	}
 	events, m, _ := n.Catalog.ModelHistory(v.Key)
 	v.Model = m
-	return api.History(n.modelInfo(ctx, v, false), events, req.GetLimit()), nil
+	resp := api.History(n.modelInfo(ctx, v, false), events, req.GetLimit())
+	if req.GetAcceptances() {
+		resp.Acceptances = acceptancePage(n.Catalog.Acceptances(v.Key, req.GetAcceptancesAfter(), maxAcceptances+1))
+	}
+	return resp, nil
+}
+
+// maxAcceptances is the size of a spexv1.AcceptancePage.
+const maxAcceptances = 500
+
+func acceptancePage(list []*statev1.ReviewRecord) *spexv1.AcceptancePage {
+	page := &spexv1.AcceptancePage{More: len(list) > maxAcceptances}
+	for _, r := range list[:min(len(list), maxAcceptances)] {
+		page.Accepted = append(page.Accepted, &spexv1.AcceptedTransition{
+			Transition: r.GetTransition(), Owner: r.GetOwner(), Reason: r.GetReason(), Time: triage.Timestamp(r.GetTime()), ExpiresAt: triage.Timestamp(r.GetExpiresAt()),
+		})
+	}
+	return page
 }

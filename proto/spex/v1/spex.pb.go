@@ -7351,9 +7351,13 @@ type ListModelHistoryRequest struct {
 	// 0 means the newest.
 	SpecVersion uint64 `protobuf:"varint,3,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// Up to 100, the number of events that Spex keeps; 0 means all.
-	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Also list the acceptances that are in force, however old they are.
+	Acceptances bool `protobuf:"varint,5,opt,name=acceptances,proto3" json:"acceptances,omitempty"`
+	// Begin after this transition, the last one of the previous page.
+	AcceptancesAfter *v1.Transition `protobuf:"bytes,6,opt,name=acceptances_after,json=acceptancesAfter,proto3" json:"acceptances_after,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ListModelHistoryRequest) Reset() {
@@ -7412,6 +7416,20 @@ func (x *ListModelHistoryRequest) GetLimit() uint32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ListModelHistoryRequest) GetAcceptances() bool {
+	if x != nil {
+		return x.Acceptances
+	}
+	return false
+}
+
+func (x *ListModelHistoryRequest) GetAcceptancesAfter() *v1.Transition {
+	if x != nil {
+		return x.AcceptancesAfter
+	}
+	return nil
 }
 
 // ModelEvent is one change of a model, or a rejection of deviations from it.
@@ -7559,7 +7577,9 @@ type ListModelHistoryResponse struct {
 	// Newest first.
 	Events []*ModelEvent `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
 	// There are older events that are not in the response.
-	Truncated     bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	Truncated bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// Set if the request asks for acceptances.
+	Acceptances   *AcceptancePage `protobuf:"bytes,4,opt,name=acceptances,proto3" json:"acceptances,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7615,6 +7635,146 @@ func (x *ListModelHistoryResponse) GetTruncated() bool {
 	return false
 }
 
+func (x *ListModelHistoryResponse) GetAcceptances() *AcceptancePage {
+	if x != nil {
+		return x.Acceptances
+	}
+	return nil
+}
+
+// AcceptancePage has up to 500 acceptances, in the order of their transitions.
+type AcceptancePage struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Accepted []*AcceptedTransition  `protobuf:"bytes,1,rep,name=accepted,proto3" json:"accepted,omitempty"`
+	// Another page follows.
+	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcceptancePage) Reset() {
+	*x = AcceptancePage{}
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcceptancePage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcceptancePage) ProtoMessage() {}
+
+func (x *AcceptancePage) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcceptancePage.ProtoReflect.Descriptor instead.
+func (*AcceptancePage) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *AcceptancePage) GetAccepted() []*AcceptedTransition {
+	if x != nil {
+		return x.Accepted
+	}
+	return nil
+}
+
+func (x *AcceptancePage) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+// AcceptedTransition is a transition of a model for which a person answers.
+type AcceptedTransition struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Transition *v1.Transition         `protobuf:"bytes,1,opt,name=transition,proto3" json:"transition,omitempty"`
+	Owner      string                 `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Reason     string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// When it was last accepted.
+	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
+	// When the acceptance ends; unset means never.
+	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcceptedTransition) Reset() {
+	*x = AcceptedTransition{}
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcceptedTransition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcceptedTransition) ProtoMessage() {}
+
+func (x *AcceptedTransition) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcceptedTransition.ProtoReflect.Descriptor instead.
+func (*AcceptedTransition) Descriptor() ([]byte, []int) {
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *AcceptedTransition) GetTransition() *v1.Transition {
+	if x != nil {
+		return x.Transition
+	}
+	return nil
+}
+
+func (x *AcceptedTransition) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *AcceptedTransition) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *AcceptedTransition) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *AcceptedTransition) GetExpiresAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExpiresAt
+	}
+	return nil
+}
+
 type GetGraphRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -7633,7 +7793,7 @@ type GetGraphRequest struct {
 
 func (x *GetGraphRequest) Reset() {
 	*x = GetGraphRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7645,7 +7805,7 @@ func (x *GetGraphRequest) String() string {
 func (*GetGraphRequest) ProtoMessage() {}
 
 func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[71]
+	mi := &file_spex_v1_spex_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7658,7 +7818,7 @@ func (x *GetGraphRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphRequest.ProtoReflect.Descriptor instead.
 func (*GetGraphRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{71}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *GetGraphRequest) GetNamespace() string {
@@ -7722,7 +7882,7 @@ type GraphState struct {
 
 func (x *GraphState) Reset() {
 	*x = GraphState{}
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7734,7 +7894,7 @@ func (x *GraphState) String() string {
 func (*GraphState) ProtoMessage() {}
 
 func (x *GraphState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[72]
+	mi := &file_spex_v1_spex_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7747,7 +7907,7 @@ func (x *GraphState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphState.ProtoReflect.Descriptor instead.
 func (*GraphState) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{72}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GraphState) GetName() string {
@@ -7821,7 +7981,7 @@ type GraphLine struct {
 
 func (x *GraphLine) Reset() {
 	*x = GraphLine{}
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7833,7 +7993,7 @@ func (x *GraphLine) String() string {
 func (*GraphLine) ProtoMessage() {}
 
 func (x *GraphLine) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[73]
+	mi := &file_spex_v1_spex_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7846,7 +8006,7 @@ func (x *GraphLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphLine.ProtoReflect.Descriptor instead.
 func (*GraphLine) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{73}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *GraphLine) GetFrom() uint32 {
@@ -7917,7 +8077,7 @@ type GraphAction struct {
 
 func (x *GraphAction) Reset() {
 	*x = GraphAction{}
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7929,7 +8089,7 @@ func (x *GraphAction) String() string {
 func (*GraphAction) ProtoMessage() {}
 
 func (x *GraphAction) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[74]
+	mi := &file_spex_v1_spex_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7942,7 +8102,7 @@ func (x *GraphAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GraphAction.ProtoReflect.Descriptor instead.
 func (*GraphAction) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{74}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *GraphAction) GetAction() string {
@@ -7985,7 +8145,7 @@ type GetGraphResponse struct {
 
 func (x *GetGraphResponse) Reset() {
 	*x = GetGraphResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7997,7 +8157,7 @@ func (x *GetGraphResponse) String() string {
 func (*GetGraphResponse) ProtoMessage() {}
 
 func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[75]
+	mi := &file_spex_v1_spex_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8010,7 +8170,7 @@ func (x *GetGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetGraphResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{75}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GetGraphResponse) GetSpecVersion() uint64 {
@@ -8106,7 +8266,7 @@ type ListDeviationsResponse struct {
 
 func (x *ListDeviationsResponse) Reset() {
 	*x = ListDeviationsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8118,7 +8278,7 @@ func (x *ListDeviationsResponse) String() string {
 func (*ListDeviationsResponse) ProtoMessage() {}
 
 func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[76]
+	mi := &file_spex_v1_spex_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8131,7 +8291,7 @@ func (x *ListDeviationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeviationsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeviationsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{76}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ListDeviationsResponse) GetDeviations() []*DeviationInfo {
@@ -8234,7 +8394,7 @@ type RuleInfo struct {
 
 func (x *RuleInfo) Reset() {
 	*x = RuleInfo{}
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8246,7 +8406,7 @@ func (x *RuleInfo) String() string {
 func (*RuleInfo) ProtoMessage() {}
 
 func (x *RuleInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[77]
+	mi := &file_spex_v1_spex_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8259,7 +8419,7 @@ func (x *RuleInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleInfo.ProtoReflect.Descriptor instead.
 func (*RuleInfo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{77}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RuleInfo) GetSpec() string {
@@ -8309,7 +8469,7 @@ type RuleOccurrence struct {
 
 func (x *RuleOccurrence) Reset() {
 	*x = RuleOccurrence{}
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8321,7 +8481,7 @@ func (x *RuleOccurrence) String() string {
 func (*RuleOccurrence) ProtoMessage() {}
 
 func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[78]
+	mi := &file_spex_v1_spex_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8334,7 +8494,7 @@ func (x *RuleOccurrence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleOccurrence.ProtoReflect.Descriptor instead.
 func (*RuleOccurrence) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{78}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RuleOccurrence) GetInstance() string {
@@ -8374,7 +8534,7 @@ type DeviationOverflow struct {
 
 func (x *DeviationOverflow) Reset() {
 	*x = DeviationOverflow{}
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8386,7 +8546,7 @@ func (x *DeviationOverflow) String() string {
 func (*DeviationOverflow) ProtoMessage() {}
 
 func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[79]
+	mi := &file_spex_v1_spex_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8399,7 +8559,7 @@ func (x *DeviationOverflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationOverflow.ProtoReflect.Descriptor instead.
 func (*DeviationOverflow) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{79}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DeviationOverflow) GetSpec() string {
@@ -8454,7 +8614,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8466,7 +8626,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[80]
+	mi := &file_spex_v1_spex_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8479,7 +8639,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{80}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetStatusRequest) GetStateHash() bool {
@@ -8527,7 +8687,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8539,7 +8699,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[81]
+	mi := &file_spex_v1_spex_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8552,7 +8712,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{81}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *NodeStatus) GetId() string {
@@ -8714,7 +8874,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8726,7 +8886,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[82]
+	mi := &file_spex_v1_spex_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8739,7 +8899,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{82}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ReplicaStatus) GetNodeId() string {
@@ -8848,7 +9008,7 @@ type ShardStatus struct {
 
 func (x *ShardStatus) Reset() {
 	*x = ShardStatus{}
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8860,7 +9020,7 @@ func (x *ShardStatus) String() string {
 func (*ShardStatus) ProtoMessage() {}
 
 func (x *ShardStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[83]
+	mi := &file_spex_v1_spex_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8873,7 +9033,7 @@ func (x *ShardStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardStatus.ProtoReflect.Descriptor instead.
 func (*ShardStatus) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{83}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ShardStatus) GetId() uint32 {
@@ -8973,7 +9133,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8985,7 +9145,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[84]
+	mi := &file_spex_v1_spex_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8998,7 +9158,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{84}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GetStatusResponse) GetClusterId() string {
@@ -9109,7 +9269,7 @@ type ZoneRisk struct {
 
 func (x *ZoneRisk) Reset() {
 	*x = ZoneRisk{}
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9121,7 +9281,7 @@ func (x *ZoneRisk) String() string {
 func (*ZoneRisk) ProtoMessage() {}
 
 func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[85]
+	mi := &file_spex_v1_spex_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9134,7 +9294,7 @@ func (x *ZoneRisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneRisk.ProtoReflect.Descriptor instead.
 func (*ZoneRisk) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{85}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ZoneRisk) GetZone() string {
@@ -9182,7 +9342,7 @@ type ShardAdvice struct {
 
 func (x *ShardAdvice) Reset() {
 	*x = ShardAdvice{}
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9194,7 +9354,7 @@ func (x *ShardAdvice) String() string {
 func (*ShardAdvice) ProtoMessage() {}
 
 func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[86]
+	mi := &file_spex_v1_spex_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9207,7 +9367,7 @@ func (x *ShardAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardAdvice.ProtoReflect.Descriptor instead.
 func (*ShardAdvice) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{86}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ShardAdvice) GetShards() uint32 {
@@ -9246,7 +9406,7 @@ type GetVersionRequest struct {
 
 func (x *GetVersionRequest) Reset() {
 	*x = GetVersionRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9258,7 +9418,7 @@ func (x *GetVersionRequest) String() string {
 func (*GetVersionRequest) ProtoMessage() {}
 
 func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[87]
+	mi := &file_spex_v1_spex_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9271,7 +9431,7 @@ func (x *GetVersionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionRequest.ProtoReflect.Descriptor instead.
 func (*GetVersionRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{87}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
 }
 
 type GetVersionResponse struct {
@@ -9294,7 +9454,7 @@ type GetVersionResponse struct {
 
 func (x *GetVersionResponse) Reset() {
 	*x = GetVersionResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9306,7 +9466,7 @@ func (x *GetVersionResponse) String() string {
 func (*GetVersionResponse) ProtoMessage() {}
 
 func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[88]
+	mi := &file_spex_v1_spex_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9319,7 +9479,7 @@ func (x *GetVersionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersionResponse.ProtoReflect.Descriptor instead.
 func (*GetVersionResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{88}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *GetVersionResponse) GetVersion() string {
@@ -9400,7 +9560,7 @@ type ClusterSettings struct {
 
 func (x *ClusterSettings) Reset() {
 	*x = ClusterSettings{}
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9412,7 +9572,7 @@ func (x *ClusterSettings) String() string {
 func (*ClusterSettings) ProtoMessage() {}
 
 func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[89]
+	mi := &file_spex_v1_spex_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9425,7 +9585,7 @@ func (x *ClusterSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSettings.ProtoReflect.Descriptor instead.
 func (*ClusterSettings) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{89}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ClusterSettings) GetReportRetention() uint64 {
@@ -9471,7 +9631,7 @@ type GetSettingsRequest struct {
 
 func (x *GetSettingsRequest) Reset() {
 	*x = GetSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9483,7 +9643,7 @@ func (x *GetSettingsRequest) String() string {
 func (*GetSettingsRequest) ProtoMessage() {}
 
 func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[90]
+	mi := &file_spex_v1_spex_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9496,7 +9656,7 @@ func (x *GetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*GetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{90}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
 }
 
 type GetSettingsResponse struct {
@@ -9510,7 +9670,7 @@ type GetSettingsResponse struct {
 
 func (x *GetSettingsResponse) Reset() {
 	*x = GetSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9522,7 +9682,7 @@ func (x *GetSettingsResponse) String() string {
 func (*GetSettingsResponse) ProtoMessage() {}
 
 func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[91]
+	mi := &file_spex_v1_spex_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9535,7 +9695,7 @@ func (x *GetSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettingsResponse.ProtoReflect.Descriptor instead.
 func (*GetSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{91}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *GetSettingsResponse) GetSettings() *ClusterSettings {
@@ -9567,7 +9727,7 @@ type ChangeSettingsRequest struct {
 
 func (x *ChangeSettingsRequest) Reset() {
 	*x = ChangeSettingsRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9579,7 +9739,7 @@ func (x *ChangeSettingsRequest) String() string {
 func (*ChangeSettingsRequest) ProtoMessage() {}
 
 func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[92]
+	mi := &file_spex_v1_spex_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9592,7 +9752,7 @@ func (x *ChangeSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsRequest.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{92}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ChangeSettingsRequest) GetReportRetention() uint64 {
@@ -9643,7 +9803,7 @@ type ChangeSettingsResponse struct {
 
 func (x *ChangeSettingsResponse) Reset() {
 	*x = ChangeSettingsResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9655,7 +9815,7 @@ func (x *ChangeSettingsResponse) String() string {
 func (*ChangeSettingsResponse) ProtoMessage() {}
 
 func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[93]
+	mi := &file_spex_v1_spex_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9668,7 +9828,7 @@ func (x *ChangeSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettingsResponse.ProtoReflect.Descriptor instead.
 func (*ChangeSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{93}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ChangeSettingsResponse) GetSettings() *ClusterSettings {
@@ -9712,7 +9872,7 @@ type PlanChange struct {
 
 func (x *PlanChange) Reset() {
 	*x = PlanChange{}
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9724,7 +9884,7 @@ func (x *PlanChange) String() string {
 func (*PlanChange) ProtoMessage() {}
 
 func (x *PlanChange) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[94]
+	mi := &file_spex_v1_spex_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9737,7 +9897,7 @@ func (x *PlanChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanChange.ProtoReflect.Descriptor instead.
 func (*PlanChange) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{94}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *PlanChange) GetKind() PlanKind {
@@ -9803,7 +9963,7 @@ type PlanWait struct {
 
 func (x *PlanWait) Reset() {
 	*x = PlanWait{}
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9815,7 +9975,7 @@ func (x *PlanWait) String() string {
 func (*PlanWait) ProtoMessage() {}
 
 func (x *PlanWait) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[95]
+	mi := &file_spex_v1_spex_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9828,7 +9988,7 @@ func (x *PlanWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanWait.ProtoReflect.Descriptor instead.
 func (*PlanWait) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{95}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PlanWait) GetShard() uint32 {
@@ -9867,7 +10027,7 @@ type GetPlanRequest struct {
 
 func (x *GetPlanRequest) Reset() {
 	*x = GetPlanRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9879,7 +10039,7 @@ func (x *GetPlanRequest) String() string {
 func (*GetPlanRequest) ProtoMessage() {}
 
 func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[96]
+	mi := &file_spex_v1_spex_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9892,7 +10052,7 @@ func (x *GetPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanRequest.ProtoReflect.Descriptor instead.
 func (*GetPlanRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{96}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
 }
 
 type GetPlanResponse struct {
@@ -9919,7 +10079,7 @@ type GetPlanResponse struct {
 
 func (x *GetPlanResponse) Reset() {
 	*x = GetPlanResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9931,7 +10091,7 @@ func (x *GetPlanResponse) String() string {
 func (*GetPlanResponse) ProtoMessage() {}
 
 func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[97]
+	mi := &file_spex_v1_spex_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9944,7 +10104,7 @@ func (x *GetPlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPlanResponse.ProtoReflect.Descriptor instead.
 func (*GetPlanResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{97}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *GetPlanResponse) GetPaused() bool {
@@ -10014,7 +10174,7 @@ type SetNodeStateRequest struct {
 
 func (x *SetNodeStateRequest) Reset() {
 	*x = SetNodeStateRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10026,7 +10186,7 @@ func (x *SetNodeStateRequest) String() string {
 func (*SetNodeStateRequest) ProtoMessage() {}
 
 func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[98]
+	mi := &file_spex_v1_spex_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10039,7 +10199,7 @@ func (x *SetNodeStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateRequest.ProtoReflect.Descriptor instead.
 func (*SetNodeStateRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{98}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SetNodeStateRequest) GetNode() string {
@@ -10069,7 +10229,7 @@ type SetNodeStateResponse struct {
 
 func (x *SetNodeStateResponse) Reset() {
 	*x = SetNodeStateResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10081,7 +10241,7 @@ func (x *SetNodeStateResponse) String() string {
 func (*SetNodeStateResponse) ProtoMessage() {}
 
 func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[99]
+	mi := &file_spex_v1_spex_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10094,7 +10254,7 @@ func (x *SetNodeStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeStateResponse.ProtoReflect.Descriptor instead.
 func (*SetNodeStateResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{99}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *SetNodeStateResponse) GetNodeId() string {
@@ -10138,7 +10298,7 @@ type SetPlacementRequest struct {
 
 func (x *SetPlacementRequest) Reset() {
 	*x = SetPlacementRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10150,7 +10310,7 @@ func (x *SetPlacementRequest) String() string {
 func (*SetPlacementRequest) ProtoMessage() {}
 
 func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[100]
+	mi := &file_spex_v1_spex_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10163,7 +10323,7 @@ func (x *SetPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementRequest.ProtoReflect.Descriptor instead.
 func (*SetPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{100}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SetPlacementRequest) GetPaused() bool {
@@ -10198,7 +10358,7 @@ type SetPlacementResponse struct {
 
 func (x *SetPlacementResponse) Reset() {
 	*x = SetPlacementResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10210,7 +10370,7 @@ func (x *SetPlacementResponse) String() string {
 func (*SetPlacementResponse) ProtoMessage() {}
 
 func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[101]
+	mi := &file_spex_v1_spex_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10223,7 +10383,7 @@ func (x *SetPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPlacementResponse.ProtoReflect.Descriptor instead.
 func (*SetPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{101}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SetPlacementResponse) GetChanged() bool {
@@ -10252,7 +10412,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10264,7 +10424,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[102]
+	mi := &file_spex_v1_spex_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10277,7 +10437,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{102}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *TransferLeadershipRequest) GetShard() uint32 {
@@ -10305,7 +10465,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10317,7 +10477,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[103]
+	mi := &file_spex_v1_spex_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10330,7 +10490,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{103}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *TransferLeadershipResponse) GetFrom() string {
@@ -10355,7 +10515,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10367,7 +10527,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[104]
+	mi := &file_spex_v1_spex_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10380,7 +10540,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{104}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
 }
 
 type FinishUpgradeResponse struct {
@@ -10394,7 +10554,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10406,7 +10566,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[105]
+	mi := &file_spex_v1_spex_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10419,7 +10579,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{105}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *FinishUpgradeResponse) GetFeatureLevel() uint32 {
@@ -10446,7 +10606,7 @@ type SendTestNotificationRequest struct {
 
 func (x *SendTestNotificationRequest) Reset() {
 	*x = SendTestNotificationRequest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10458,7 +10618,7 @@ func (x *SendTestNotificationRequest) String() string {
 func (*SendTestNotificationRequest) ProtoMessage() {}
 
 func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[106]
+	mi := &file_spex_v1_spex_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10471,7 +10631,7 @@ func (x *SendTestNotificationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationRequest.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{106}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SendTestNotificationRequest) GetNode() string {
@@ -10490,7 +10650,7 @@ type SendTestNotificationResponse struct {
 
 func (x *SendTestNotificationResponse) Reset() {
 	*x = SendTestNotificationResponse{}
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10502,7 +10662,7 @@ func (x *SendTestNotificationResponse) String() string {
 func (*SendTestNotificationResponse) ProtoMessage() {}
 
 func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[107]
+	mi := &file_spex_v1_spex_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10515,7 +10675,7 @@ func (x *SendTestNotificationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendTestNotificationResponse.ProtoReflect.Descriptor instead.
 func (*SendTestNotificationResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{107}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SendTestNotificationResponse) GetTests() []*NotificationTest {
@@ -10540,7 +10700,7 @@ type NotificationTest struct {
 
 func (x *NotificationTest) Reset() {
 	*x = NotificationTest{}
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10552,7 +10712,7 @@ func (x *NotificationTest) String() string {
 func (*NotificationTest) ProtoMessage() {}
 
 func (x *NotificationTest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_spex_proto_msgTypes[108]
+	mi := &file_spex_v1_spex_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10565,7 +10725,7 @@ func (x *NotificationTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationTest.ProtoReflect.Descriptor instead.
 func (*NotificationTest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_spex_proto_rawDescGZIP(), []int{108}
+	return file_spex_v1_spex_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *NotificationTest) GetNodeId() string {
@@ -11254,12 +11414,14 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\x18RejectDeviationsResponse\x12(\n" +
 	"\x05model\x18\x01 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12#\n" +
-	"\rcatalog_index\x18\x03 \x01(\x04R\fcatalogIndex\"\x84\x01\n" +
+	"\rcatalog_index\x18\x03 \x01(\x04R\fcatalogIndex\"\xee\x01\n" +
 	"\x17ListModelHistoryRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x03 \x01(\x04R\vspecVersion\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\rR\x05limit\"\xdd\x03\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\x12 \n" +
+	"\vacceptances\x18\x05 \x01(\bR\vacceptances\x12F\n" +
+	"\x11acceptances_after\x18\x06 \x01(\v2\x19.spex.types.v1.TransitionR\x10acceptancesAfter\"\xdd\x03\n" +
 	"\n" +
 	"ModelEvent\x121\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1d.spex.types.v1.ModelEventKindR\x04kind\x12.\n" +
@@ -11276,11 +11438,24 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	" \x01(\tR\x06reason\x129\n" +
 	"\n" +
 	"expires_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12;\n" +
-	"\vtransitions\x18\f \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\"\x8f\x01\n" +
+	"\vtransitions\x18\f \x03(\v2\x19.spex.types.v1.TransitionR\vtransitions\"\xca\x01\n" +
 	"\x18ListModelHistoryResponse\x12(\n" +
 	"\x05model\x18\x01 \x01(\v2\x12.spex.v1.ModelInfoR\x05model\x12+\n" +
 	"\x06events\x18\x02 \x03(\v2\x13.spex.v1.ModelEventR\x06events\x12\x1c\n" +
-	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"\xdd\x01\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x129\n" +
+	"\vacceptances\x18\x04 \x01(\v2\x17.spex.v1.AcceptancePageR\vacceptances\"]\n" +
+	"\x0eAcceptancePage\x127\n" +
+	"\baccepted\x18\x01 \x03(\v2\x1b.spex.v1.AcceptedTransitionR\baccepted\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\xe8\x01\n" +
+	"\x12AcceptedTransition\x129\n" +
+	"\n" +
+	"transition\x18\x01 \x01(\v2\x19.spex.types.v1.TransitionR\n" +
+	"transition\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12.\n" +
+	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x129\n" +
+	"\n" +
+	"expires_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xdd\x01\n" +
 	"\x0fGetGraphRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
@@ -11641,7 +11816,7 @@ func file_spex_v1_spex_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_v1_spex_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 118)
+var file_spex_v1_spex_proto_msgTypes = make([]protoimpl.MessageInfo, 120)
 var file_spex_v1_spex_proto_goTypes = []any{
 	(Consistency)(0),                     // 0: spex.v1.Consistency
 	(InstanceOrder)(0),                   // 1: spex.v1.InstanceOrder
@@ -11724,115 +11899,117 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*ListModelHistoryRequest)(nil),      // 78: spex.v1.ListModelHistoryRequest
 	(*ModelEvent)(nil),                   // 79: spex.v1.ModelEvent
 	(*ListModelHistoryResponse)(nil),     // 80: spex.v1.ListModelHistoryResponse
-	(*GetGraphRequest)(nil),              // 81: spex.v1.GetGraphRequest
-	(*GraphState)(nil),                   // 82: spex.v1.GraphState
-	(*GraphLine)(nil),                    // 83: spex.v1.GraphLine
-	(*GraphAction)(nil),                  // 84: spex.v1.GraphAction
-	(*GetGraphResponse)(nil),             // 85: spex.v1.GetGraphResponse
-	(*ListDeviationsResponse)(nil),       // 86: spex.v1.ListDeviationsResponse
-	(*RuleInfo)(nil),                     // 87: spex.v1.RuleInfo
-	(*RuleOccurrence)(nil),               // 88: spex.v1.RuleOccurrence
-	(*DeviationOverflow)(nil),            // 89: spex.v1.DeviationOverflow
-	(*GetStatusRequest)(nil),             // 90: spex.v1.GetStatusRequest
-	(*NodeStatus)(nil),                   // 91: spex.v1.NodeStatus
-	(*ReplicaStatus)(nil),                // 92: spex.v1.ReplicaStatus
-	(*ShardStatus)(nil),                  // 93: spex.v1.ShardStatus
-	(*GetStatusResponse)(nil),            // 94: spex.v1.GetStatusResponse
-	(*ZoneRisk)(nil),                     // 95: spex.v1.ZoneRisk
-	(*ShardAdvice)(nil),                  // 96: spex.v1.ShardAdvice
-	(*GetVersionRequest)(nil),            // 97: spex.v1.GetVersionRequest
-	(*GetVersionResponse)(nil),           // 98: spex.v1.GetVersionResponse
-	(*ClusterSettings)(nil),              // 99: spex.v1.ClusterSettings
-	(*GetSettingsRequest)(nil),           // 100: spex.v1.GetSettingsRequest
-	(*GetSettingsResponse)(nil),          // 101: spex.v1.GetSettingsResponse
-	(*ChangeSettingsRequest)(nil),        // 102: spex.v1.ChangeSettingsRequest
-	(*ChangeSettingsResponse)(nil),       // 103: spex.v1.ChangeSettingsResponse
-	(*PlanChange)(nil),                   // 104: spex.v1.PlanChange
-	(*PlanWait)(nil),                     // 105: spex.v1.PlanWait
-	(*GetPlanRequest)(nil),               // 106: spex.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),              // 107: spex.v1.GetPlanResponse
-	(*SetNodeStateRequest)(nil),          // 108: spex.v1.SetNodeStateRequest
-	(*SetNodeStateResponse)(nil),         // 109: spex.v1.SetNodeStateResponse
-	(*SetPlacementRequest)(nil),          // 110: spex.v1.SetPlacementRequest
-	(*SetPlacementResponse)(nil),         // 111: spex.v1.SetPlacementResponse
-	(*TransferLeadershipRequest)(nil),    // 112: spex.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil),   // 113: spex.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),         // 114: spex.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),        // 115: spex.v1.FinishUpgradeResponse
-	(*SendTestNotificationRequest)(nil),  // 116: spex.v1.SendTestNotificationRequest
-	(*SendTestNotificationResponse)(nil), // 117: spex.v1.SendTestNotificationResponse
-	(*NotificationTest)(nil),             // 118: spex.v1.NotificationTest
-	nil,                                  // 119: spex.v1.InitInstanceRequest.MetaEntry
-	nil,                                  // 120: spex.v1.MockInstanceRequest.MetaEntry
-	nil,                                  // 121: spex.v1.TransitionRequest.DataEntry
-	nil,                                  // 122: spex.v1.TransitionRequest.MetaEntry
-	nil,                                  // 123: spex.v1.HeldStep.DataEntry
-	nil,                                  // 124: spex.v1.StepResponse.MetaEntry
-	nil,                                  // 125: spex.v1.Instance.MetaEntry
-	nil,                                  // 126: spex.v1.Step.DataEntry
-	nil,                                  // 127: spex.v1.Checked.OverdueEntry
-	(*timestamppb.Timestamp)(nil),        // 128: google.protobuf.Timestamp
-	(*v1.Position)(nil),                  // 129: spex.types.v1.Position
-	(*v1.Reading)(nil),                   // 130: spex.types.v1.Reading
-	(*v1.Past)(nil),                      // 131: spex.types.v1.Past
-	(*v1.Once)(nil),                      // 132: spex.types.v1.Once
-	(v1.LossReason)(0),                   // 133: spex.types.v1.LossReason
-	(v1.Verdict)(0),                      // 134: spex.types.v1.Verdict
-	(*v1.Judgement)(nil),                 // 135: spex.types.v1.Judgement
-	(*v1.RunViolation)(nil),              // 136: spex.types.v1.RunViolation
-	(*v1.Origin)(nil),                    // 137: spex.types.v1.Origin
-	(*v1.Finding)(nil),                   // 138: spex.types.v1.Finding
-	(v1.Effect)(0),                       // 139: spex.types.v1.Effect
-	(v1.StepKind)(0),                     // 140: spex.types.v1.StepKind
-	(*v1.ReadingResult)(nil),             // 141: spex.types.v1.ReadingResult
-	(*v1.ErrorDetail)(nil),               // 142: spex.types.v1.ErrorDetail
-	(v1.ModelMode)(0),                    // 143: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 144: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 145: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 146: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 147: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 148: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 149: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 150: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 151: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 152: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 153: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 154: spex.types.v1.Notifications
+	(*AcceptancePage)(nil),               // 81: spex.v1.AcceptancePage
+	(*AcceptedTransition)(nil),           // 82: spex.v1.AcceptedTransition
+	(*GetGraphRequest)(nil),              // 83: spex.v1.GetGraphRequest
+	(*GraphState)(nil),                   // 84: spex.v1.GraphState
+	(*GraphLine)(nil),                    // 85: spex.v1.GraphLine
+	(*GraphAction)(nil),                  // 86: spex.v1.GraphAction
+	(*GetGraphResponse)(nil),             // 87: spex.v1.GetGraphResponse
+	(*ListDeviationsResponse)(nil),       // 88: spex.v1.ListDeviationsResponse
+	(*RuleInfo)(nil),                     // 89: spex.v1.RuleInfo
+	(*RuleOccurrence)(nil),               // 90: spex.v1.RuleOccurrence
+	(*DeviationOverflow)(nil),            // 91: spex.v1.DeviationOverflow
+	(*GetStatusRequest)(nil),             // 92: spex.v1.GetStatusRequest
+	(*NodeStatus)(nil),                   // 93: spex.v1.NodeStatus
+	(*ReplicaStatus)(nil),                // 94: spex.v1.ReplicaStatus
+	(*ShardStatus)(nil),                  // 95: spex.v1.ShardStatus
+	(*GetStatusResponse)(nil),            // 96: spex.v1.GetStatusResponse
+	(*ZoneRisk)(nil),                     // 97: spex.v1.ZoneRisk
+	(*ShardAdvice)(nil),                  // 98: spex.v1.ShardAdvice
+	(*GetVersionRequest)(nil),            // 99: spex.v1.GetVersionRequest
+	(*GetVersionResponse)(nil),           // 100: spex.v1.GetVersionResponse
+	(*ClusterSettings)(nil),              // 101: spex.v1.ClusterSettings
+	(*GetSettingsRequest)(nil),           // 102: spex.v1.GetSettingsRequest
+	(*GetSettingsResponse)(nil),          // 103: spex.v1.GetSettingsResponse
+	(*ChangeSettingsRequest)(nil),        // 104: spex.v1.ChangeSettingsRequest
+	(*ChangeSettingsResponse)(nil),       // 105: spex.v1.ChangeSettingsResponse
+	(*PlanChange)(nil),                   // 106: spex.v1.PlanChange
+	(*PlanWait)(nil),                     // 107: spex.v1.PlanWait
+	(*GetPlanRequest)(nil),               // 108: spex.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),              // 109: spex.v1.GetPlanResponse
+	(*SetNodeStateRequest)(nil),          // 110: spex.v1.SetNodeStateRequest
+	(*SetNodeStateResponse)(nil),         // 111: spex.v1.SetNodeStateResponse
+	(*SetPlacementRequest)(nil),          // 112: spex.v1.SetPlacementRequest
+	(*SetPlacementResponse)(nil),         // 113: spex.v1.SetPlacementResponse
+	(*TransferLeadershipRequest)(nil),    // 114: spex.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil),   // 115: spex.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),         // 116: spex.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),        // 117: spex.v1.FinishUpgradeResponse
+	(*SendTestNotificationRequest)(nil),  // 118: spex.v1.SendTestNotificationRequest
+	(*SendTestNotificationResponse)(nil), // 119: spex.v1.SendTestNotificationResponse
+	(*NotificationTest)(nil),             // 120: spex.v1.NotificationTest
+	nil,                                  // 121: spex.v1.InitInstanceRequest.MetaEntry
+	nil,                                  // 122: spex.v1.MockInstanceRequest.MetaEntry
+	nil,                                  // 123: spex.v1.TransitionRequest.DataEntry
+	nil,                                  // 124: spex.v1.TransitionRequest.MetaEntry
+	nil,                                  // 125: spex.v1.HeldStep.DataEntry
+	nil,                                  // 126: spex.v1.StepResponse.MetaEntry
+	nil,                                  // 127: spex.v1.Instance.MetaEntry
+	nil,                                  // 128: spex.v1.Step.DataEntry
+	nil,                                  // 129: spex.v1.Checked.OverdueEntry
+	(*timestamppb.Timestamp)(nil),        // 130: google.protobuf.Timestamp
+	(*v1.Position)(nil),                  // 131: spex.types.v1.Position
+	(*v1.Reading)(nil),                   // 132: spex.types.v1.Reading
+	(*v1.Past)(nil),                      // 133: spex.types.v1.Past
+	(*v1.Once)(nil),                      // 134: spex.types.v1.Once
+	(v1.LossReason)(0),                   // 135: spex.types.v1.LossReason
+	(v1.Verdict)(0),                      // 136: spex.types.v1.Verdict
+	(*v1.Judgement)(nil),                 // 137: spex.types.v1.Judgement
+	(*v1.RunViolation)(nil),              // 138: spex.types.v1.RunViolation
+	(*v1.Origin)(nil),                    // 139: spex.types.v1.Origin
+	(*v1.Finding)(nil),                   // 140: spex.types.v1.Finding
+	(v1.Effect)(0),                       // 141: spex.types.v1.Effect
+	(v1.StepKind)(0),                     // 142: spex.types.v1.StepKind
+	(*v1.ReadingResult)(nil),             // 143: spex.types.v1.ReadingResult
+	(*v1.ErrorDetail)(nil),               // 144: spex.types.v1.ErrorDetail
+	(v1.ModelMode)(0),                    // 145: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 146: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 147: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 148: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 149: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 150: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 151: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 152: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 153: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 154: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 155: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 156: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
-	119, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
-	128, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
-	120, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
-	128, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
-	121, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
-	128, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
-	129, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
-	122, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
-	130, // 8: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
-	131, // 9: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
-	132, // 10: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
-	128, // 11: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
-	128, // 12: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
-	128, // 13: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
-	123, // 14: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
-	128, // 15: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
-	128, // 16: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
-	128, // 17: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
-	133, // 18: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
-	134, // 19: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
-	135, // 20: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
-	136, // 21: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
-	124, // 22: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
+	121, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
+	130, // 1: spex.v1.InitInstanceRequest.event_time:type_name -> google.protobuf.Timestamp
+	122, // 2: spex.v1.MockInstanceRequest.meta:type_name -> spex.v1.MockInstanceRequest.MetaEntry
+	130, // 3: spex.v1.TransitionRequest.event_time:type_name -> google.protobuf.Timestamp
+	123, // 4: spex.v1.TransitionRequest.data:type_name -> spex.v1.TransitionRequest.DataEntry
+	130, // 5: spex.v1.TransitionRequest.quiet_until:type_name -> google.protobuf.Timestamp
+	131, // 6: spex.v1.TransitionRequest.position:type_name -> spex.types.v1.Position
+	124, // 7: spex.v1.TransitionRequest.meta:type_name -> spex.v1.TransitionRequest.MetaEntry
+	132, // 8: spex.v1.TransitionRequest.reading:type_name -> spex.types.v1.Reading
+	133, // 9: spex.v1.TransitionRequest.past:type_name -> spex.types.v1.Past
+	134, // 10: spex.v1.TransitionRequest.once:type_name -> spex.types.v1.Once
+	130, // 11: spex.v1.HeldStep.time:type_name -> google.protobuf.Timestamp
+	130, // 12: spex.v1.HeldStep.event_time:type_name -> google.protobuf.Timestamp
+	130, // 13: spex.v1.HeldStep.until:type_name -> google.protobuf.Timestamp
+	125, // 14: spex.v1.HeldStep.data:type_name -> spex.v1.HeldStep.DataEntry
+	130, // 15: spex.v1.LostStep.time:type_name -> google.protobuf.Timestamp
+	130, // 16: spex.v1.LostStep.event_time:type_name -> google.protobuf.Timestamp
+	130, // 17: spex.v1.LostStep.lost_time:type_name -> google.protobuf.Timestamp
+	135, // 18: spex.v1.LostStep.reason:type_name -> spex.types.v1.LossReason
+	136, // 19: spex.v1.StepResponse.verdict:type_name -> spex.types.v1.Verdict
+	137, // 20: spex.v1.StepResponse.judgement:type_name -> spex.types.v1.Judgement
+	138, // 21: spex.v1.StepResponse.run_violation:type_name -> spex.types.v1.RunViolation
+	126, // 22: spex.v1.StepResponse.meta:type_name -> spex.v1.StepResponse.MetaEntry
 	29,  // 23: spex.v1.StepResponse.last_steps:type_name -> spex.v1.Step
 	14,  // 24: spex.v1.StepResponse.held:type_name -> spex.v1.HeldStep
-	137, // 25: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
-	138, // 26: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
-	139, // 27: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
-	140, // 28: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
-	141, // 29: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
+	139, // 25: spex.v1.StepResponse.origin:type_name -> spex.types.v1.Origin
+	140, // 26: spex.v1.StepResponse.findings:type_name -> spex.types.v1.Finding
+	141, // 27: spex.v1.StepResponse.effect:type_name -> spex.types.v1.Effect
+	142, // 28: spex.v1.StepResponse.kind:type_name -> spex.types.v1.StepKind
+	143, // 29: spex.v1.StepResponse.reading:type_name -> spex.types.v1.ReadingResult
 	13,  // 30: spex.v1.TransitionBatchRequest.transitions:type_name -> spex.v1.TransitionRequest
 	16,  // 31: spex.v1.TransitionResult.response:type_name -> spex.v1.StepResponse
-	142, // 32: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
+	144, // 32: spex.v1.TransitionResult.error:type_name -> spex.types.v1.ErrorDetail
 	18,  // 33: spex.v1.TransitionBatchResponse.results:type_name -> spex.v1.TransitionResult
 	21,  // 34: spex.v1.CallsRequest.calls:type_name -> spex.v1.Call
 	13,  // 35: spex.v1.Call.transition:type_name -> spex.v1.TransitionRequest
@@ -11842,31 +12019,31 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	23,  // 39: spex.v1.CallsResponse.answers:type_name -> spex.v1.Answer
 	24,  // 40: spex.v1.CallsResponse.routes:type_name -> spex.v1.Routes
 	16,  // 41: spex.v1.Answer.step:type_name -> spex.v1.StepResponse
-	142, // 42: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
+	144, // 42: spex.v1.Answer.error:type_name -> spex.types.v1.ErrorDetail
 	19,  // 43: spex.v1.Answer.batch:type_name -> spex.v1.TransitionBatchResponse
 	37,  // 44: spex.v1.Answer.delete:type_name -> spex.v1.DeleteInstanceResponse
 	25,  // 45: spex.v1.Routes.ranges:type_name -> spex.v1.SlotRange
 	0,   // 46: spex.v1.GetInstanceRequest.consistency:type_name -> spex.v1.Consistency
-	125, // 47: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
-	128, // 48: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
-	128, // 49: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
-	128, // 50: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
-	136, // 51: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
-	128, // 52: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
-	128, // 53: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
+	127, // 47: spex.v1.Instance.meta:type_name -> spex.v1.Instance.MetaEntry
+	130, // 48: spex.v1.Instance.created_at:type_name -> google.protobuf.Timestamp
+	130, // 49: spex.v1.Instance.updated_at:type_name -> google.protobuf.Timestamp
+	130, // 50: spex.v1.Instance.deadline:type_name -> google.protobuf.Timestamp
+	138, // 51: spex.v1.Instance.run_violation:type_name -> spex.types.v1.RunViolation
+	130, // 52: spex.v1.Instance.prune_at:type_name -> google.protobuf.Timestamp
+	130, // 53: spex.v1.Instance.held_since:type_name -> google.protobuf.Timestamp
 	28,  // 54: spex.v1.Instance.expected:type_name -> spex.v1.Expectation
-	129, // 55: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
-	128, // 56: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
-	128, // 57: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	128, // 58: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	128, // 59: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	134, // 60: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	135, // 61: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	136, // 62: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	137, // 63: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	126, // 64: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	138, // 65: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	140, // 66: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	131, // 55: spex.v1.Instance.positions:type_name -> spex.types.v1.Position
+	130, // 56: spex.v1.Instance.position_times:type_name -> google.protobuf.Timestamp
+	130, // 57: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	130, // 58: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	130, // 59: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	136, // 60: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	137, // 61: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	138, // 62: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	139, // 63: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	128, // 64: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	140, // 65: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	142, // 66: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
 	27,  // 67: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
 	10,  // 68: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
 	14,  // 69: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
@@ -11879,215 +12056,221 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	15,  // 76: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
 	0,   // 77: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
 	1,   // 78: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	142, // 79: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	144, // 79: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
 	27,  // 80: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
 	34,  // 81: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
 	10,  // 82: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	128, // 83: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	130, // 83: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
 	34,  // 84: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	143, // 85: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	144, // 86: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	145, // 87: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	145, // 88: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	145, // 89: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	145, // 90: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	145, // 85: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	146, // 86: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	147, // 87: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	147, // 88: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	147, // 89: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	147, // 90: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
 	2,   // 91: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	128, // 92: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	130, // 92: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
 	50,  // 93: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	144, // 94: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	146, // 94: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
 	45,  // 95: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	143, // 96: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	145, // 96: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
 	50,  // 97: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
 	34,  // 98: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
 	50,  // 99: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	145, // 100: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	147, // 100: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
 	54,  // 101: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
 	56,  // 102: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
 	34,  // 103: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	128, // 104: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	128, // 105: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	130, // 104: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	130, // 105: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
 	55,  // 106: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
 	55,  // 107: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	128, // 108: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	145, // 109: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	145, // 110: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	130, // 108: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	147, // 109: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	147, // 110: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
 	3,   // 111: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
 	58,  // 112: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	9,   // 113: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
 	50,  // 114: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	145, // 115: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	147, // 115: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	58,  // 116: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
 	50,  // 117: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	145, // 118: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	147, // 118: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
 	50,  // 119: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
 	0,   // 120: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	145, // 121: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	147, // 121: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
 	4,   // 122: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	128, // 123: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	128, // 124: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	130, // 123: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	130, // 124: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
 	66,  // 125: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	128, // 126: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	128, // 127: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	128, // 128: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	146, // 129: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	128, // 130: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	128, // 131: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	128, // 132: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	127, // 133: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	130, // 126: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	130, // 127: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	130, // 128: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	148, // 129: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	130, // 130: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	130, // 131: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	130, // 132: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	129, // 133: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
 	65,  // 134: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	128, // 135: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	145, // 136: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	134, // 137: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	128, // 138: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	128, // 139: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	147, // 140: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	130, // 135: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	147, // 136: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	136, // 137: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	130, // 138: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	130, // 139: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	149, // 140: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
 	72,  // 141: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	136, // 142: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	138, // 142: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
 	65,  // 143: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
 	54,  // 144: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	128, // 145: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	128, // 146: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	148, // 147: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	128, // 148: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	130, // 145: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	130, // 146: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	150, // 147: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	130, // 148: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
 	67,  // 149: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	133, // 150: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	128, // 151: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	145, // 152: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	128, // 153: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	135, // 150: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	130, // 151: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	147, // 152: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	130, // 153: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
 	50,  // 154: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
 	74,  // 155: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
 	74,  // 156: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	145, // 157: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	147, // 157: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
 	50,  // 158: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	149, // 159: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	128, // 160: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	128, // 161: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	128, // 162: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	145, // 163: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	50,  // 164: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	79,  // 165: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	5,   // 166: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	145, // 167: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 168: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	84,  // 169: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	82,  // 170: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	83,  // 171: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	71,  // 172: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	34,  // 173: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	89,  // 174: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	87,  // 175: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	71,  // 176: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	70,  // 177: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	68,  // 178: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	69,  // 179: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	66,  // 180: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	150, // 181: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	151, // 182: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	88,  // 183: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	128, // 184: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	138, // 185: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	128, // 186: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	146, // 187: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	152, // 188: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	153, // 189: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 190: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	154, // 191: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	92,  // 192: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	91,  // 193: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	93,  // 194: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	93,  // 195: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	95,  // 196: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	96,  // 197: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	146, // 198: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	99,  // 199: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	99,  // 200: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	146, // 201: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	99,  // 202: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 203: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	146, // 204: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	104, // 205: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	104, // 206: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	104, // 207: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	105, // 208: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	96,  // 209: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 210: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	146, // 211: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	118, // 212: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 213: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 214: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 215: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 216: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	26,  // 217: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	31,  // 218: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	33,  // 219: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	36,  // 220: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 221: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	38,  // 222: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	20,  // 223: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	40,  // 224: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	42,  // 225: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	44,  // 226: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	47,  // 227: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	49,  // 228: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	52,  // 229: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	57,  // 230: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	60,  // 231: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	62,  // 232: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	64,  // 233: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	73,  // 234: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	76,  // 235: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	78,  // 236: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	81,  // 237: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	90,  // 238: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	97,  // 239: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	100, // 240: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	102, // 241: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	106, // 242: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	108, // 243: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	110, // 244: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	112, // 245: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	114, // 246: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	116, // 247: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 248: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 249: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	19,  // 250: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	18,  // 251: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	30,  // 252: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	32,  // 253: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	35,  // 254: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	37,  // 255: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 256: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	39,  // 257: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	22,  // 258: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	41,  // 259: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	43,  // 260: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	46,  // 261: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	48,  // 262: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	51,  // 263: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	53,  // 264: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	59,  // 265: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	61,  // 266: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	63,  // 267: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	86,  // 268: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	75,  // 269: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	77,  // 270: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	80,  // 271: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	85,  // 272: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	94,  // 273: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	98,  // 274: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	101, // 275: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	103, // 276: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	107, // 277: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	109, // 278: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	111, // 279: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	113, // 280: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	115, // 281: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	117, // 282: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	248, // [248:283] is the sub-list for method output_type
-	213, // [213:248] is the sub-list for method input_type
-	213, // [213:213] is the sub-list for extension type_name
-	213, // [213:213] is the sub-list for extension extendee
-	0,   // [0:213] is the sub-list for field type_name
+	147, // 159: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	151, // 160: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	130, // 161: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	130, // 162: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	130, // 163: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	147, // 164: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	50,  // 165: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	79,  // 166: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	81,  // 167: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	82,  // 168: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	147, // 169: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	130, // 170: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	130, // 171: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 172: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	147, // 173: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 174: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	86,  // 175: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	84,  // 176: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	85,  // 177: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	71,  // 178: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	34,  // 179: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	91,  // 180: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	89,  // 181: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	71,  // 182: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	70,  // 183: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	68,  // 184: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	69,  // 185: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	66,  // 186: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	152, // 187: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	153, // 188: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	90,  // 189: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	130, // 190: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	140, // 191: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	130, // 192: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	148, // 193: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	154, // 194: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	155, // 195: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 196: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	156, // 197: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	94,  // 198: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	93,  // 199: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	95,  // 200: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	95,  // 201: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	97,  // 202: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	98,  // 203: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	148, // 204: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	101, // 205: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	101, // 206: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	148, // 207: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	101, // 208: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 209: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	148, // 210: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	106, // 211: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	106, // 212: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	106, // 213: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	107, // 214: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	98,  // 215: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 216: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	148, // 217: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	120, // 218: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 219: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 220: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 221: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 222: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	26,  // 223: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	31,  // 224: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	33,  // 225: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	36,  // 226: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 227: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	38,  // 228: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	20,  // 229: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	40,  // 230: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	42,  // 231: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	44,  // 232: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	47,  // 233: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	49,  // 234: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	52,  // 235: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	57,  // 236: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	60,  // 237: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	62,  // 238: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	64,  // 239: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	73,  // 240: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	76,  // 241: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	78,  // 242: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	83,  // 243: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	92,  // 244: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	99,  // 245: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	102, // 246: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	104, // 247: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	108, // 248: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	110, // 249: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	112, // 250: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	114, // 251: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	116, // 252: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	118, // 253: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 254: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 255: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	19,  // 256: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	18,  // 257: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	30,  // 258: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	32,  // 259: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	35,  // 260: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	37,  // 261: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 262: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	39,  // 263: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	22,  // 264: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	41,  // 265: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	43,  // 266: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	46,  // 267: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	48,  // 268: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	51,  // 269: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	53,  // 270: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	59,  // 271: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	61,  // 272: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	63,  // 273: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	88,  // 274: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	75,  // 275: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	77,  // 276: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	80,  // 277: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	87,  // 278: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	96,  // 279: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	100, // 280: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	103, // 281: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	105, // 282: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	109, // 283: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	111, // 284: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	113, // 285: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	115, // 286: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	117, // 287: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	119, // 288: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	254, // [254:289] is the sub-list for method output_type
+	219, // [219:254] is the sub-list for method input_type
+	219, // [219:219] is the sub-list for extension type_name
+	219, // [219:219] is the sub-list for extension extendee
+	0,   // [0:219] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }
@@ -12113,16 +12296,16 @@ func file_spex_v1_spex_proto_init() {
 	}
 	file_spex_v1_spex_proto_msgTypes[40].OneofWrappers = []any{}
 	file_spex_v1_spex_proto_msgTypes[65].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[83].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[92].OneofWrappers = []any{}
-	file_spex_v1_spex_proto_msgTypes[100].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[85].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[94].OneofWrappers = []any{}
+	file_spex_v1_spex_proto_msgTypes[102].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_spex_proto_rawDesc), len(file_spex_v1_spex_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   118,
+			NumMessages:   120,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -87,6 +87,7 @@ written as 'spex deviations' shows it, in quotes: 'FROM --[ACTION]-> TO'.
 
 An acceptance covers exactly these transitions, not the steps that follow them. It also
 holds in new versions of the specification, unless 'spex spec apply' says otherwise.
+'spex spec amend' writes it into the file of the specification.
 
 The command compares the model with its specification without the transitions and
 with them. If the model would no longer be equivalent, the command changes nothing and
@@ -173,6 +174,9 @@ func drawAccepted(w io.Writer, out acceptedJSON) {
 	cli.Println(w, "")
 	if out.Before != nil && out.After != nil {
 		cli.Printf(w, "grade before %s, after %s\n", showModelGrade(out.Before), showModelGrade(out.After))
+	}
+	if out.Changed && time.Time(out.ExpiresAt).IsZero() {
+		cli.Println(w, "'spex spec amend FILE' writes what is accepted into the file of the specification.")
 	}
 }
 

@@ -25,6 +25,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 	},
 		newSpecApplyCommand(a),
 		newSpecMigrateCommand(a),
+		newSpecAmendCommand(a),
 		newSpecGetCommand(a),
 		newSpecListCommand(a),
 		newSpecDeleteCommand(a),
@@ -111,6 +112,9 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 				cli.Printf(w, "  %s\n", change)
 			}
 			drawAcceptances(w, "still accepted", r.AcceptancesKept, r.AcceptancesKeptCount)
+			if r.AcceptancesKeptCount > 0 {
+				cli.Printf(w, "  'spex spec amend' writes acceptances that do not expire into the file\n")
+			}
 			drawAcceptances(w, "no longer accepted", r.AcceptancesDropped, r.AcceptancesDroppedCount)
 			r.drawRetention(w)
 		}

@@ -1,0 +1,223 @@
+// Package amend adds transitions to the document of a specification. It only inserts text, so comments, layout and order stay, and it
+// reads each result again to see that it means what it should.
+package amend
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/spec"
+)
+
+// Addition is a transition, with the comment that is to stand above it.
+type Addition struct {
+	spec.Transition
+	Comment string
+}
+
+// Result is a document with the additions that fit into it.
+type Result struct {
+	Document []byte
+	Spec     *spec.Specification
+	// Omitted says why an addition is not in the document.
+	Omitted map[spec.Transition]string
+	// Implied has what the document now allows besides the additions.
+	Implied []spec.Transition
+}
+
+// Add adds transitions that a document lacks. The result means the old specification with them, and with the loops that in: any gives
+// to new states. Only with widen may it allow more, as "*" and parts do. The error is that of spec.Parse for the document.
+func Add(file string, data []byte, additions []Addition, widen bool) (Result, error) {
+	old, err := spec.Parse(file, data)
+	if err != nil {
+		return Result{}, err
+	}
+	doc, err := readDocument(data)
+	if err != nil {
+		return Result{}, fmt.Errorf("%s: %w", file, err)
+	}
+	a := amender{file: file, doc: doc, old: old, had: setOf(old.Transitions), wanted: map[spec.Transition]bool{}, widen: widen}
+	for _, add := range additions {
+		a.wanted[add.Transition] = true
+	}
+	best := Result{Document: data, Spec: old}
+	if len(additions) == 0 {
+		return best, nil
+	}
+	if all, err := a.try(additions); err == nil {
+		return all, nil
+	}
+	var taken []Addition
+	omitted := map[spec.Transition]string{}
+	for before := -1; before < len(taken); { // one may lead to the state that another leaves
+		before = len(taken)
+		additions = slices.DeleteFunc(slices.Clone(additions), func(add Addition) bool {
+			next, err := a.try(append(slices.Clip(taken), add))
+			if err != nil {
+				omitted[add.Transition] = err.Error()
+				return false
+			}
+			best, taken = next, append(taken, add)
+			return true
+		})
+	}
+	for _, t := range best.Spec.Transitions {
+		delete(omitted, t)
+	}
+	best.Omitted = omitted
+	return best, nil
+}
+
+type amender struct {
+	file        string
+	doc         *document
+	old         *spec.Specification
+	had, wanted map[spec.Transition]bool
+	widen       bool
+}
+
+func setOf[T comparable](list []T) map[T]bool {
+	set := make(map[T]bool, len(list))
+	for _, v := range list {
+		set[v] = true
+	}
+	return set
+}
+
+// try returns the document with all of some additions, or why the last one does not fit.
+func (a *amender) try(additions []Addition) (res Result, err error) {
+	var lines, last []line
+	written := map[line]bool{}
+	for _, add := range additions {
+		if last, err = linesFor(a.old, add); err != nil {
+			return res, err
+		}
+		for _, l := range last {
+			if bare := (line{part: l.part, Transition: l.Transition}); !written[bare] {
+				written[bare], lines = true, append(lines, l)
+			}
+		}
+	}
+	if res.Document, err = a.doc.with(lines); err != nil {
+		return res, err
+	}
+	if res.Spec, err = spec.Parse(a.file, res.Document); err != nil {
+		if problem, ok := errors.AsType[*spec.ParseError](err); ok {
+			err = errors.New(problem.Message)
+		}
+		return res, fmt.Errorf("the file would not be valid: %w; add it by hand", err)
+	}
+	res.Implied, err = a.check(res.Spec, additions, last)
+	return res, err
+}
+
+// check compares the new specification with the old one, and returns Result.Implied.
+func (a *amender) check(next *spec.Specification, additions []Addition, last []line) (implied []spec.Transition, err error) {
+	has, known, moves := setOf(next.Transitions), a.known(next), setOf(next.Moves())
+	for _, add := range additions {
+		if !has[add.Transition] || !known[add.From] {
+			return nil, fmt.Errorf("nothing in the file leads to the state %q", add.From)
+		}
+	}
+	if i := slices.IndexFunc(a.old.Transitions, func(t spec.Transition) bool { return !has[t] }); i >= 0 {
+		return nil, fmt.Errorf("%s would take %s away; add it by hand", a.describe(last), a.old.Transitions[i])
+	}
+	wasState := setOf(a.old.States())
+	for _, t := range next.Transitions {
+		switch {
+		case a.had[t] || a.wanted[t]:
+		case a.widen, !moves[t] && !wasState[t.From] && len(next.Parts) == 0:
+			implied = append(implied, t)
+		default:
+			return nil, fmt.Errorf("%s would also allow %s; --widen writes it all the same", a.describe(last), t)
+		}
+	}
+	if !reflect.DeepEqual(withoutTransitions(next), withoutTransitions(a.old)) {
+		return nil, errors.New("it would change more than the transitions; add it by hand")
+	}
+	return implied, nil
+}
+
+// known returns the old states, and those that a specification leads to from there.
+func (a *amender) known(s *spec.Specification) map[string]bool {
+	targets := map[string][]string{}
+	for _, t := range s.Transitions {
+		targets[t.From] = append(targets[t.From], t.To)
+	}
+	known := map[string]bool{}
+	for todo := a.old.States(); len(todo) > 0; todo = todo[1:] {
+		if state := todo[0]; !known[state] {
+			known[state], todo = true, append(todo, targets[state]...)
+		}
+	}
+	return known
+}
+
+func withoutTransitions(s *spec.Specification) spec.Specification {
+	rest := *s
+	rest.Transitions, rest.Stays, rest.Parts = nil, nil, nil
+	for _, p := range s.Parts {
+		rest.Parts = append(rest.Parts, spec.Part{Name: p.Name, InitialState: p.InitialState})
+	}
+	return rest
+}
+
+// describe names the lines of an addition as the subject of a sentence.
+func (a *amender) describe(lines []line) string {
+	if len(a.old.Parts) == 0 {
+		return `together with "*" or in: any, it`
+	}
+	var names []string
+	for _, l := range lines {
+		names = append(names, fmt.Sprintf("%s in the part %q", l.Transition, a.old.Parts[l.part].Name))
+	}
+	return strings.Join(names, " and ")
+}
+
+// line is an element for a list of transitions.
+type line struct {
+	// part is the position of the part that has the list, or whole.
+	part int
+	spec.Transition
+	// stays is set for a line with in.
+	stays   bool
+	comment string
+}
+
+const whole = -1
+
+// linesFor returns the lines that give a specification a transition. With parts, these are for the parts that move or have the action.
+func linesFor(s *spec.Specification, add Addition) (lines []line, err error) {
+	if len(s.Parts) == 0 {
+		return []line{{whole, add.Transition, stays(s, add.Transition), add.Comment}}, nil
+	}
+	from, to := strings.Split(add.From, ", "), strings.Split(add.To, ", ")
+	if len(from) != len(s.Parts) || len(to) != len(s.Parts) {
+		return nil, fmt.Errorf("its states do not name one state for each of the %s", wording.Count(len(s.Parts), "part"))
+	}
+	concerned := false
+	for i, p := range s.Parts {
+		t := spec.Transition{From: from[i], Action: add.Action, To: to[i]}
+		if t.From == t.To && !slices.ContainsFunc(p.Transitions, func(o spec.Transition) bool { return o.Action == t.Action }) {
+			continue
+		}
+		if concerned = true; !slices.Contains(p.Transitions, t) {
+			lines = append(lines, line{i, t, stays(&spec.Specification{InitialState: p.InitialState, Transitions: p.Transitions, Stays: p.Stays}, t), add.Comment})
+		}
+	}
+	if !concerned {
+		return nil, errors.New("no part has its action or changes its state; add it by hand to the part that it belongs to")
+	}
+	return lines, nil
+}
+
+// stays reports whether a transition is written with in: if its action is so elsewhere, or if a loop would make a terminal state a
+// running one, with timeouts and without pruning.
+func stays(s *spec.Specification, t spec.Transition) bool {
+	return t.From == t.To && (slices.ContainsFunc(s.Stays, func(stay spec.Stay) bool { return slices.Contains(stay.Actions, t.Action) }) ||
+		slices.Contains(s.Terminal(), t.From))
+}

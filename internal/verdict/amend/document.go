@@ -1,0 +1,192 @@
+package amend
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+)
+
+// document is the text of a valid specification.
+type document struct {
+	// text is UTF-8 without a byte order mark. encoding restores the form of the file.
+	text     string
+	encoding encoding.Encoding
+	root     *yaml.Node
+	// starts and ends have the offsets of each line, without its break.
+	starts, ends []int
+	newline      string
+	// json is set if the document is JSON, and must stay so.
+	json bool
+}
+
+// lineBreak matches what the YAML library counts as the end of a line.
+var lineBreak = regexp.MustCompile("\r\n|[\r\n\u0085\u2028\u2029]")
+
+func readDocument(data []byte) (*document, error) {
+	d := &document{encoding: encoding.Nop, starts: []int{0}}
+	for mark, e := range map[string]encoding.Encoding{
+		"\ufeff": unicode.UTF8BOM, "\xff\xfe": unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM), "\xfe\xff": unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM),
+	} {
+		if bytes.HasPrefix(data, []byte(mark)) {
+			d.encoding = e
+		}
+	}
+	text, err := d.encoding.NewDecoder().Bytes(data)
+	if err != nil {
+		return nil, err
+	}
+	var top yaml.Node
+	if err := yaml.Unmarshal(text, &top); err != nil {
+		return nil, err
+	}
+	d.text, d.root, d.json = string(text), top.Content[0], json.Valid(text)
+	for _, at := range lineBreak.FindAllStringIndex(d.text, -1) {
+		d.ends, d.starts = append(d.ends, at[0]), append(d.starts, at[1])
+		if found := d.text[at[0]:at[1]]; found[0] < utf8.RuneSelf {
+			d.newline = cmp.Or(d.newline, found)
+		}
+	}
+	d.ends, d.newline = append(d.ends, len(d.text)), cmp.Or(d.newline, "\n")
+	return d, nil
+}
+
+// line returns the text of a line. The first one is 0.
+func (d *document) line(i int) string { return d.text[d.starts[i]:d.ends[i]] }
+
+// offset returns where a node begins.
+func (d *document) offset(n *yaml.Node) int {
+	return d.starts[n.Line-1] + len(string([]rune(d.line(n.Line - 1))[:n.Column-1]))
+}
+
+// field returns the key and the value of a field of a map, or nil.
+func field(n *yaml.Node, name string) (key, value *yaml.Node) {
+	for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
+		if n.Content[i].Value == name {
+			return n.Content[i], n.Content[i+1]
+		}
+	}
+	return nil, nil
+}
+
+// insertion is a text, and the offset at which it goes.
+type insertion struct {
+	at   int
+	text string
+}
+
+// with returns the document with lines at the ends of their lists.
+func (d *document) with(lines []line) ([]byte, error) {
+	byPart := map[int][]line{}
+	for _, l := range lines {
+		byPart[l.part] = append(byPart[l.part], l)
+	}
+	var all []insertion
+	for _, part := range slices.Sorted(maps.Keys(byPart)) { // in the order of the text
+		owner := d.root
+		if _, parts := field(d.root, "parts"); part != whole && part < len(parts.Content) {
+			owner = parts.Content[part]
+		}
+		switch key, list := field(owner, "transitions"); {
+		case list == nil || list.Kind != yaml.SequenceNode:
+			return nil, errors.New("the list of transitions is missing, or is an alias; add it by hand")
+		case list.Style&yaml.FlowStyle != 0:
+			all = append(all, d.inBrackets(key, list, byPart[part])...)
+		default:
+			all = append(all, d.belowDashes(list, byPart[part]))
+		}
+	}
+	var b strings.Builder
+	done := 0
+	for _, in := range all {
+		b.WriteString(d.text[done:in.at] + strings.ReplaceAll(in.text, "\n", d.newline))
+		done = in.at
+	}
+	return d.encoding.NewEncoder().Bytes([]byte(b.String() + d.text[done:]))
+}
+
+// dash matches the beginning of an element of a list without brackets.
+var dash = regexp.MustCompile(`^( *)-( +|$)`)
+
+// belowDashes continues a list without brackets. Comments after its last element stay after the new ones: they may be about what follows.
+func (d *document) belowDashes(list *yaml.Node, lines []line) insertion {
+	element := list.Content[len(list.Content)-1]
+	first, indent, gap := element.Line-1, "", " "
+	for ; first > 0; first-- { // the dash may have a line of its own
+		if m := dash.FindStringSubmatch(d.line(first)); m != nil && len(m[1]) < element.Column-1 {
+			indent, gap = m[1], cmp.Or(m[2], gap)
+			break
+		}
+	}
+	last := first
+	for i := first + 1; i < len(d.starts); i++ {
+		if content := strings.TrimSpace(d.line(i)); content == "" || content[0] == '#' {
+			continue
+		} else if !strings.HasPrefix(d.line(i), indent+" ") && content[0] != ']' && content[0] != '}' {
+			break
+		}
+		last = i
+	}
+	form, text := notationOf(list, d.json), ""
+	for i, l := range lines {
+		text += form.comment(lines, i, indent) + "\n" + indent + "-" + gap + strings.ReplaceAll(form.element(l), "\n", "\n "+indent+gap)
+	}
+	return insertion{d.ends[last], text}
+}
+
+// token matches a comment, a text in quotes, a bracket or other sign, or a word, in which quotes and # mean nothing.
+var token = regexp.MustCompile(`#[^\r\n\x{85}\x{2028}\x{2029}]*|"(?:\\[\s\S]|[^"\\])*"|'(?:''|[^'])*'|[\[\]{},:]|[^\s\[\]{},]+`)
+
+// inBrackets continues a list in brackets.
+func (d *document) inBrackets(key, list *yaml.Node, lines []line) []insertion {
+	// end is the end of the last token before the closing bracket.
+	end, closing, depth := d.offset(list), 0, 0
+	for at := end; ; {
+		m := token.FindStringIndex(d.text[at:])
+		if m == nil {
+			return nil // the comparison of the result reports it
+		}
+		closing, at = at+m[0], at+m[1]
+		sign := d.text[closing]
+		if sign == '[' || sign == '{' {
+			depth++
+		} else if sign == ']' || sign == '}' {
+			if depth--; depth == 0 {
+				break
+			}
+		}
+		if sign != '#' {
+			end = at
+		}
+	}
+	indent := strings.Repeat(" ", key.Column+1)
+	if n := len(list.Content); n > 0 {
+		last := list.Content[n-1]
+		if before := d.text[d.starts[last.Line-1]:d.offset(last)]; strings.TrimSpace(before) == "" {
+			indent = before
+		}
+	}
+	form, comma, elements := notationOf(list, d.json), insertion{at: end}, make([]string, len(lines))
+	for i, l := range lines {
+		elements[i] = form.comment(lines, i, indent) + "\n" + indent + form.element(l)
+	}
+	added := insertion{end, strings.Join(elements, ",")}
+	if d.text[end-1] == ',' {
+		added.text += ","
+	} else if len(list.Content) > 0 {
+		comma.text = ","
+	}
+	if at := lineBreak.FindStringIndex(d.text[end:closing]); at != nil { // a comment stays in its line
+		added.at += at[0]
+	}
+	return []insertion{comma, added}
+}

@@ -1,0 +1,77 @@
+package amend
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"unicode"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// notation is how a list writes its transitions.
+type notation struct {
+	// keys has from, action and to in the order of a map, and is empty for lists.
+	keys []string
+	// tall is set for a map with a line for each field.
+	tall bool
+	json bool
+}
+
+// notationOf returns the notation of the last transition of a list that is written with from and to.
+func notationOf(list *yaml.Node, isJSON bool) notation {
+	form := notation{json: isJSON}
+	for _, n := range slices.Backward(list.Content) {
+		if n.Kind == yaml.SequenceNode {
+			break
+		}
+		if from, _ := field(n, "from"); from != nil {
+			for i := 0; i < len(n.Content); i += 2 {
+				form.keys = append(form.keys, n.Content[i].Value)
+			}
+			form.tall = n.Style&yaml.FlowStyle == 0
+			break
+		}
+	}
+	return form
+}
+
+// element writes a line, without a dash and without indentation.
+func (f notation) element(l line) string {
+	keys, values := f.keys, map[string]string{"from": f.name(l.From), "action": f.name(l.Action), "to": f.name(l.To), "in": "[" + f.name(l.From) + "]"}
+	if l.stays {
+		keys = []string{"action", "in"}
+	} else if len(keys) == 0 {
+		return "[" + values["from"] + ", " + values["action"] + ", " + values["to"] + "]"
+	}
+	fields := make([]string, len(keys))
+	for i, key := range keys {
+		fields[i] = f.name(key) + ": " + values[key]
+	}
+	if f.tall {
+		return strings.Join(fields, "\n")
+	}
+	return "{" + strings.Join(fields, ", ") + "}"
+}
+
+// name writes a text so that it can stand in brackets.
+func (f notation) name(v string) string {
+	if f.json {
+		text, _ := json.Marshal(v) // it takes every text
+		return string(text)
+	}
+	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: v}
+	if strings.ContainsFunc(v, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		n.Style = yaml.DoubleQuotedStyle
+	}
+	text, _ := yaml.Marshal(&yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle, Content: []*yaml.Node{n}}) // likewise
+	return strings.TrimSuffix(strings.TrimPrefix(string(text), "["), "]\n")
+}
+
+// comment returns a line break and the comment of one of some lines, or "" if it is that of the line before. JSON has no comments.
+func (f notation) comment(lines []line, i int, indent string) string {
+	if f.json || lines[i].comment == "" || i > 0 && lines[i].comment == lines[i-1].comment {
+		return ""
+	}
+	return "\n" + indent + "# " + strings.Join(strings.FieldsFunc(lines[i].comment, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
+}
