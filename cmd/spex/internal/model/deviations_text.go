@@ -8,6 +8,8 @@ import (
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -35,6 +37,14 @@ func drawDeviation(w io.Writer, p cli.Painter, d *spexv1.DeviationInfo, resp *sp
 	}
 	if d.GetSpec() != "" {
 		cli.Printf(w, "\nto list instances: spex instance list --spec %s --where %s\n", view.ShellWord(d.GetSpec()), view.ShellWord(d.GetWhere()))
+	}
+	if t := d.GetTransition(); d.GetKind() == triage.Step && t != nil && d.GetState() != triage.Fixed {
+		force := ""
+		if d.GetConformance() == conformance.Forbidden {
+			force = " --force"
+		}
+		cli.Printf(w, "if the step is right: spex model accept %s %s%s --owner OWNER --reason REASON\n",
+			view.ShellWord(d.GetSpec()), view.ShellWord(view.ShowTransition(t.GetFrom(), t.GetAction(), t.GetTo())), force)
 	}
 }
 

@@ -1,0 +1,10 @@
+# A first draft.
+name: draft
+model: specification
+transitions:
+  - [cart, pay, paid]   # by card
+  - [paid, ship, shipped]
+  - {action: note, in: any}
+
+rules:
+  - {name: once, action: note, when: state == "shipped", require: count.note == 0}
