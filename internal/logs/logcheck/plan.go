@@ -109,7 +109,9 @@ func (r *Reading) start(c eventlog.Case) Start {
 // creates reports whether an event only says that its case is in the initial state from now on. An action of the specification that
 // never leads there says more.
 func (r *Reading) creates(e *eventlog.Event) bool {
-	if !r.old || e.From != "" || e.State != r.initial || r.table.Enables(r.initial, e.Activity) {
+	// Where actions are called like their targets, the name of the initial state is a state, unless discovery has made it up.
+	named := r.mode == Activities && r.discovered && !r.learned && !madeUpState.MatchString(r.initial)
+	if !r.old && !named || r.old && e.From != "" || e.State != r.initial || r.table.Enables(r.initial, e.Activity) {
 		return false
 	}
 	ways := r.byAction[e.Activity]
