@@ -107,7 +107,7 @@ func (f amendFlags) amend(ctx context.Context, a *cli.App, c *client.Client, fil
 	if err != nil {
 		return out, err
 	}
-	s, err := inputs.DecodeSpec(file, data)
+	s, err := compile.Parse(file, data)
 	if err != nil {
 		return out, err
 	}
