@@ -13,8 +13,9 @@ type comparison struct {
 	// liveOnly leaves out the steps of pasts.
 	liveOnly bool
 	tally
-	// rows counts those that are known, exact those in which both sides are equal and not 0, and near those within a tenth.
-	rows, exact, near int
+	// rows counts those that are known, below those in which the left side is less, exact those in which both are equal and not 0, and
+	// near those within a tenth.
+	rows, below, exact, near int
 }
 
 func (c *comparison) test(left, right float64) bool {
@@ -32,6 +33,9 @@ func (c *comparison) run() bool {
 		if c.add(instance, held); c.hopeless() {
 			return false
 		}
+		if held && left < right {
+			c.below++
+		}
 		if c.rows++; held && left != 0 && math.Abs(right-left) <= math.Abs(right)/10 {
 			if c.near++; left == right {
 				c.exact++
@@ -44,15 +48,14 @@ func (c *comparison) run() bool {
 		return false
 	case !c.bound && c.exact < MinSupport/2:
 		return false
-	case c.bound && c.near < max(3, c.seen/50):
-		return false
 	case c.bound && c.right.second != nil && c.exact < c.seen/10:
 		return false
 	}
-	return c.surprises() || alike && c.exact >= c.rows/2 // a fixed price is no less a limit
+	return c.surprises() || alike && c.exact >= max(MinSupport/2, c.rows/10) // a fixed price is no less a limit
 }
 
-// surprises reports whether the comparison often fails with the right side of another instance.
+// surprises reports whether the comparison often fails with the right side of another instance. A bound that instances do not come near
+// must fail more often.
 func (c *comparison) surprises() bool {
 	var known []int
 	for row := range c.table.instance {
@@ -66,7 +69,11 @@ func (c *comparison) surprises() bool {
 			failed++
 		}
 	}
-	return failed >= max(5, len(known)/10)
+	share := 10
+	if c.near >= max(3, c.seen/50) {
+		share = 25
+	}
+	return failed >= max(beyondChance, len(known)/share, 4*c.broken)
 }
 
 // beats reports whether a comparison is better than one that is at least as simple, or nil.
@@ -106,9 +113,10 @@ func (s *sample) amounts(a *action) (found []*candidate) {
 			}
 			f := own.field
 			data := t.terms[slices.IndexFunc(t.terms, func(x *term) bool { return x.root == "data" && x.field == f })]
-			// Only a sum has a use for a key.
+			// Only a sum has a use for a key. One of the same action makes sense only with the step's own part, as a running total.
 			fits := func(r side) bool {
-				return !r.has(func(x *term) bool { return x == data || x == own }) && (key == nil || r.has(func(x *term) bool { return x.action != nil }))
+				running := r.second != nil && r.sign > 0 && r.first.root == "data" && r.first.field == r.second.field
+				return !r.has(func(x *term) bool { return x == data || x == own || x.action == a && !running }) && (key == nil || r.has(func(x *term) bool { return x.action != nil }))
 			}
 			equals[f] = best(equals[f], comparison{table: t, left: side{first: data}}, sides, fits)
 			singles[f] = best(singles[f], comparison{table: t, left: side{first: data}, bound: true}, sides, fits)
@@ -153,7 +161,9 @@ func (c *comparison) candidate(f *field) *candidate {
 	form, operator, says := equalForm, " == ", "the "+plain(f.name)+" of %s equals "+c.right.words()+"."
 	switch {
 	case c.liveOnly:
-		form, says = balanceForm, "at %s, "+c.left.words()+" equals "+c.right.words()+"."
+		form, says = balanceForm, "at each %s, "+c.left.words()+" equals "+c.right.words()+"."
+	case c.left.second != nil && c.below == 0 && c.right.has(func(x *term) bool { return x.root == "data" }):
+		says = "the total " + plain(f.name) + " of %s so far equals " + c.right.words() + "."
 	case c.left.second != nil:
 		form, operator, says = boundForm, " <= ", "the total "+plain(f.name)+" of %s never exceeds "+c.right.words()+"."
 	case c.bound:

@@ -1,7 +1,6 @@
 package mine
 
 import (
-	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -17,9 +16,9 @@ type form struct {
 }
 
 var (
-	equalForm     = form{"adds-up", 5}
-	boundForm     = form{"within-limit", 5}
-	dueForm       = form{"on-time", 5}
+	equalForm     = form{"adds-up", 6}
+	boundForm     = form{"within-limit", 6}
+	dueForm       = form{"on-time", 6}
 	balanceForm   = form{"balanced", 4}
 	onlyForForm   = form{"only-for-some", 4}
 	oncePerForm   = form{"once-each", 4}
@@ -43,12 +42,16 @@ type candidate struct {
 	// totals is set if it reads earlier steps. It then implies a step with each of earlier before its own.
 	totals  bool
 	earlier []string
+	// after, unless it is empty, is the action whose last step it reads.
+	after string
 	// operands are those of a comparison of amounts, sorted, and amounts has the action and the field of each sum among them.
 	operands []string
 	amounts  [][2]string
 	// opens, unless it is nil, is the condition of a deadline. limit is its length in seconds.
 	opens *condition
 	limit float64
+	// doubtful is set if too many of the instances that are old enough break a deadline or a timeout. Young ones do not make up for that.
+	doubtful bool
 }
 
 func newCandidate(f form, a *action, key *field, t tally) *candidate {
@@ -87,12 +90,16 @@ func (c *candidate) grade() grade {
 	g := gradeOf(c.Support, c.Broken)
 	if g == nearly && (c.form == equalForm || c.form == boundForm || c.form == sameForm || c.form == balanceForm) {
 		return gradeOf(c.Support, c.Broken-1)
+	} else if c.doubtful {
+		return min(g, nearly)
 	}
 	return g
 }
 
-// strength grows with the support, and ever more slowly.
-func (c *candidate) strength() float64 { return c.form.weight * math.Log(float64(1+c.Support)) }
+// strength grows with the support. Beyond a few hundred instances, more of them tell little.
+func (c *candidate) strength() float64 {
+	return c.form.weight * float64(c.Support) / float64(c.Support+MinSupport)
+}
 
 // tally counts instances. The steps of one must be added in a row.
 type tally struct {

@@ -127,7 +127,7 @@ func (k *checker) judge(judge *logcheck.Judge, list []*candidate, in *Instance) 
 			if c.Broken++; c.Broken <= MaxExceptions {
 				c.Exceptions = append(c.Exceptions, *e)
 			}
-		} else if !unchecked && c.appliesTo(&in.Plan) {
+		} else if !unchecked && c.appliesTo(&in.Plan, cmp.Or(in.Start.State, k.base.InitialState)) {
 			c.Support++
 		}
 	}
@@ -157,8 +157,9 @@ func (c *candidate) exception(findings []logcheck.Finding) (e *Exception, unchec
 }
 
 // appliesTo reports whether an instance had a step that a condition is about, met a deadline, or left the state of a timeout.
-func (c *candidate) appliesTo(p *logcheck.Plan) bool {
-	waits := c.form == timeoutForm && p.Start.State == c.State
+// first is the state in which it begins.
+func (c *candidate) appliesTo(p *logcheck.Plan, first string) bool {
+	waits, ready := c.form == timeoutForm && first == c.State, c.after == ""
 	for _, st := range p.Steps {
 		action := cmp.Or(st.Action, st.To)
 		switch {
@@ -171,15 +172,18 @@ func (c *candidate) appliesTo(p *logcheck.Plan) bool {
 			return true
 		case !slices.Contains(c.Actions, action):
 		case c.Require != "":
-			return true
+			if ready {
+				return true
+			}
 		case c.opens == nil, c.opens.field == nil && st.To == c.opens.value:
 			waits = true
 		case c.opens.field != nil:
 			waits = strings.EqualFold(p.Meta[c.opens.field.name], c.opens.value)
 		}
+		ready = ready || action == c.after
 	}
 	for _, row := range p.Past.GetSteps() {
-		if c.Require != "" && c.form != balanceForm && c.form != earlierForm && slices.Contains(c.Actions, row.Action) {
+		if c.Require != "" && c.after == "" && c.form != balanceForm && c.form != earlierForm && slices.Contains(c.Actions, row.Action) {
 			return true
 		}
 	}

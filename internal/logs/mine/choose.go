@@ -1,6 +1,8 @@
 package mine
 
 import (
+	"cmp"
+	"math"
 	"slices"
 
 	"github.com/spexio/spex/spec"
@@ -83,25 +85,42 @@ func merged(found []*candidate) (list []*candidate) {
 	return list
 }
 
-// repetition is what is left of the strength of a rule for each stronger one of its form. Another kind of rule finds other faults.
-const repetition = 0.85
+// repetition is what is left of the strength of a rule for each stronger one of its form, and again for each with its first action. Another
+// kind of rule, or one about other steps, finds other faults.
+const repetition = 0.9
+
+// maxRanked bounds the candidates whose places depend on those before them.
+const maxRanked = 200
 
 // ranked sorts candidates, the strongest first.
 func ranked(found []*candidate) (list []*candidate) {
 	found = slices.Clone(found)
-	for worn := map[form]float64{}; len(found) > 0; {
-		score := func(c *candidate) float64 { return c.strength()*(1-worn[c.form]) + 1000*float64(c.grade()) }
-		top := 0
+	slices.SortStableFunc(found, func(a, b *candidate) int {
+		return cmp.Or(cmp.Compare(b.grade(), a.grade()), cmp.Compare(b.strength(), a.strength()))
+	})
+	forms, actions := map[form]int{}, map[string]int{}
+	for len(found) > 0 && len(list) < maxRanked {
+		score := func(c *candidate) float64 {
+			before := 0
+			if c.form != timeoutForm {
+				before = forms[c.form] + actions[c.Actions[0]]
+			}
+			return c.strength()*math.Pow(repetition, float64(before)) + 1000*float64(c.grade())
+		}
+		top, most := 0, 0.0
 		for i, c := range found {
-			if score(c) > score(found[top]) {
-				top = i
+			if s := score(c); i == 0 || s > most {
+				top, most = i, s
 			}
 		}
 		c := found[top]
-		worn[c.form] = 1 - (1-worn[c.form])*repetition
+		forms[c.form]++
+		for _, action := range c.Actions {
+			actions[action]++
+		}
 		list, found = append(list, c), slices.Delete(found, top, top+1)
 	}
-	return list
+	return append(list, found...)
 }
 
 // choose returns the strongest rules and timeouts that hold. A log gives each step all fields that rules read, so these are bounded too.

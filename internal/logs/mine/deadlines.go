@@ -241,7 +241,7 @@ func (e *expectation) candidate() *candidate {
 	for _, b := range e.expect {
 		c.Expect = append(c.Expect, b.name)
 	}
-	c.Within, c.opens, c.limit = e.limit.String(), e.opens, e.seconds
+	c.Within, c.opens, c.limit, c.doubtful = e.limit.String(), e.opens, e.seconds, e.grade() != holds
 	says := "after %s, " + plainList(c.Expect, "or") + " follows within " + c.Within
 	if e.due != nil {
 		root, whose := "data", "its "+plain(e.due.name)

@@ -10,8 +10,8 @@
 //
 // # Chance
 //
-// Much holds by chance. A comparison counts only if it often fails when its two sides come from different instances, and a bound only
-// if instances come near it.
+// Much holds by chance. A comparison counts only if it often fails when its two sides come from different instances.
+// A rule that values never meet, or that some instances never do something, counts only if chance would often have broken it.
 //
 // # What was not seen
 //

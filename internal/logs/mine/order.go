@@ -43,7 +43,7 @@ func (s *sample) once(a *action) (found []*candidate) {
 			// Either the key names a thing, or its values would often have met in one instance.
 			if float64(pairs)*float64(alike)/float64(steps)/float64(steps) >= beyondChance {
 				c.form = oncePerForm
-			} else if key.kind != textType && !key.identifies() {
+			} else if key.kind != textType && !key.identifies() || s.namesEvents(key) {
 				continue
 			}
 			c.about, c.says = key.name, "An instance has at most one %s for each "+plain(key.name)+"."
@@ -53,6 +53,11 @@ func (s *sample) once(a *action) (found []*candidate) {
 		}
 	}
 	return found
+}
+
+// namesEvents reports whether every action has a field, as with the id of an event.
+func (s *sample) namesEvents(f *field) bool {
+	return !slices.ContainsFunc(s.actions, func(a *action) bool { return len(a.instances) > 0 && !a.hasKey(f) })
 }
 
 // follows counts whether each step with an action a comes after one with an action b and the same key.

@@ -102,7 +102,7 @@ func (s *sample) sameAsLast(a, b *action, f, key *field) *candidate {
 		return nil
 	}
 	c := newCandidate(sameForm, a, key, g.tally)
-	c.about, c.fields, c.totals = f.name, append(c.fields, f), true
+	c.about, c.fields, c.totals, c.after = f.name, append(c.fields, f), true, b.name
 	c.Require = path("data", f.name) + " == " + path("last", b.name, f.name)
 	c.says = forEach(key, "the "+plain(f.name)+" of %s is that of the last "+plain(b.name)+" before it.")
 	switch {
@@ -121,7 +121,7 @@ func (s *sample) unchanged() (found []*candidate) {
 		if !f.copied || len(f.values) < 2 {
 			continue
 		}
-		c := &candidate{form: unchangedForm, about: f.name, fields: []*field{f}, says: "The " + plain(f.name) + " of an instance is the same at %s."}
+		c := &candidate{form: unchangedForm, about: f.name, fields: []*field{f}, says: "The " + plain(f.name) + " of an instance is the same at each %s."}
 		c.Support, c.Require = len(s.instances), path("data", f.name)+" == "+path("meta", f.name)
 		for _, a := range s.actions {
 			if len(a.instances) > 0 {

@@ -28,7 +28,11 @@ var noPartOfName = regexp.MustCompile(`[^\pL\pN_]+`)
 func (c *candidate) name(taken map[string]bool) {
 	part := func(name string) string {
 		runes := []rune(strings.ToLower(noPartOfName.ReplaceAllString(name, "-")))
-		return strings.Trim(string(runes[:min(len(runes), maxNameRunes)]), "-")
+		cut := string(runes[:min(len(runes), maxNameRunes)])
+		if at := strings.LastIndex(cut, "-"); at > 0 && len(runes) > maxNameRunes {
+			cut = cut[:at]
+		}
+		return strings.Trim(cut, "-")
 	}
 	parts := []string{"", part(c.about), c.form.name}
 	if len(c.Actions) == 1 || len(c.Actions) > 1 && c.about == "" {
@@ -55,7 +59,7 @@ func (c *candidate) describe() {
 	case n == 0:
 		c.Says = strings.ReplaceAll(c.says, "%%", "%")
 	case n > maxDescribed:
-		c.Says = fmt.Sprintf(c.says, "step with one of these actions")
+		c.Says = fmt.Sprintf(c.says, fmt.Sprintf(plain(c.Actions[0])+", "+plain(c.Actions[1])+" or step with one of %d other actions", n-2))
 	default:
 		c.Says = fmt.Sprintf(c.says, strings.ReplaceAll(plainList(c.Actions, "or"), "%%", "%"))
 	}
@@ -72,16 +76,19 @@ func (r *Rule) Held() string {
 	return "Held in " + held + " of " + all + "."
 }
 
-// String says where the exception is, and what is wrong there.
-func (e Exception) String() string {
-	where := e.ID
-	if e.Line > 0 {
-		where += ", line " + strconv.Itoa(e.Line)
-	} else if e.Existing {
-		where += ", existing rows"
+// Where returns the instance, with the line of a log if there is one.
+func (e Exception) Where() string {
+	switch {
+	case e.Line > 0:
+		return e.ID + " (line " + strconv.Itoa(e.Line) + ")"
+	case e.Existing:
+		return e.ID + " (existing rows)"
 	}
-	return where + ": " + e.Reason
+	return e.ID
 }
+
+// String says where the exception is, and what is wrong there.
+func (e Exception) String() string { return e.Where() + ": " + e.Reason }
 
 // write adds the proposed candidates to the specification and its text, and the others to the text. with returns the specification
 // with some candidates.

@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	// margin is how many times the longest wait a limit is.
-	margin = 3
+	// margin is how many times the longest wait a limit is. It is doubled below fewWaits, whose longest says little about the next.
+	margin, fewWaits = 3, 100
+	// outlierShare: one wait in so many may be left out as too long. More of them are rather a slow way that the system has.
+	outlierShare = 200
 	// shortestLimit is in seconds. Clocks may differ by that much.
 	shortestLimit = 60
 )
@@ -36,17 +38,23 @@ type limit struct {
 // the limit of all others.
 func (s *sample) limitOf(waits []wait) (l limit) {
 	var lengths []float64
+	var met tally
 	for _, w := range waits {
 		if length := w.until - w.from; w.met && !math.IsNaN(length) {
 			lengths = append(lengths, length)
+			met.add(w.instance, true)
 		}
 	}
-	if len(lengths) < MinSupport || math.IsInf(s.tick, 0) {
+	if met.seen < MinSupport || math.IsInf(s.tick, 0) {
 		return l
 	}
 	slices.Sort(lengths)
-	of := func(longest float64) float64 { return roundedUp(max(shortestLimit, margin*s.tick, margin*longest)) }
-	last := len(lengths) - 1 - len(lengths)/holdsShare
+	factor := float64(margin)
+	if len(lengths) < fewWaits {
+		factor *= 2
+	}
+	of := func(longest float64) float64 { return roundedUp(max(shortestLimit, margin*s.tick, factor*longest)) }
+	last := len(lengths) - 1 - met.seen/outlierShare
 	for last+1 < len(lengths) && lengths[last+1] <= of(lengths[last]) {
 		last++
 	}
@@ -110,6 +118,7 @@ func (s *sample) timeouts() (found []*candidate) {
 		if l := s.limitOf(stays[state]); l.grade() != refuted {
 			c := &candidate{form: timeoutForm, about: state, says: "An instance leaves " + plain(state) + " within " + l.String() + "."}
 			c.State, c.Timeout, c.Support, c.Broken = state, time.Duration(l.seconds)*time.Second, l.seen-l.broken, l.broken
+			c.doubtful = l.grade() != holds
 			found = append(found, c)
 		}
 	}

@@ -112,7 +112,7 @@ func noteDraft(a *cli.App, d *mine.Draft) {
 	}
 	for _, r := range slices.Concat(d.Rules, d.Timeouts) {
 		if r.Broken > 0 {
-			a.Notef("%s has %s, such as %s", r.Name, cli.Plural(r.Broken, "exception"), r.Exceptions[0])
+			a.Notef("%s has %s, first %s", r.Name, cli.Plural(r.Broken, "exception"), r.Exceptions[0].Where())
 		}
 	}
 }
