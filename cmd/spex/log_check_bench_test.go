@@ -35,7 +35,7 @@ func writeLoans(b *testing.B, path string, events int) {
 	}
 }
 
-// BenchmarkLogCheck compares log check with log info on the same file. ns/event shows whether the time is linear.
+// BenchmarkLogCheck compares log check and spec discover --rules with log info on the same file. ns/event shows whether the time is linear.
 func BenchmarkLogCheck(b *testing.B) {
 	b.Chdir(b.TempDir())
 	for name, text := range map[string]string{
@@ -63,6 +63,7 @@ rules:
 			{"states", "log check log.csv plain.yaml --states-only --state new_status", cli.ExitOK},
 			{"learned", "log check log.csv learned.yaml", cli.ExitNo},
 			{"rules", "log check log.csv rules.yaml", cli.ExitNo},
+			{"discover", "spec discover log.csv --name loan --rules", cli.ExitOK},
 		} {
 			b.Run(fmt.Sprintf("%d/%s", events, c.name), func(b *testing.B) {
 				b.ReportAllocs()

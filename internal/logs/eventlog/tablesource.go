@@ -254,5 +254,6 @@ func (s *tableSource) run(yield func(Case) bool) error {
 			return nil
 		}
 	}
+	s.events, s.data = pages[tableEvent]{n: s.events.n}, pages[rules.Data]{} // the caller may have much left to do
 	return nil
 }

@@ -1,6 +1,7 @@
 package mine
 
 import (
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -50,8 +51,8 @@ type candidate struct {
 	// opens, unless it is nil, is the condition of a deadline. limit is its length in seconds.
 	opens *condition
 	limit float64
-	// doubtful is set if too many of the instances that are old enough break a deadline or a timeout. Young ones do not make up for that.
-	doubtful bool
+	// old counts the instances of the sample that are old enough to break a deadline or a timeout.
+	old tally
 }
 
 func newCandidate(f form, a *action, key *field, t tally) *candidate {
@@ -85,15 +86,27 @@ func gradeOf(support, broken int) grade {
 	return holds
 }
 
-// grade lets a rule that compares values have one exception more: it hardly holds by chance, so that is likely a fault.
+// grade lets a rule that compares values have one exception more: it hardly holds by chance, so that is likely a fault. Young instances
+// do not make up for old ones that break a deadline.
 func (c *candidate) grade() grade {
-	g := gradeOf(c.Support, c.Broken)
-	if g == nearly && (c.form == equalForm || c.form == boundForm || c.form == sameForm || c.form == balanceForm) {
-		return gradeOf(c.Support, c.Broken-1)
-	} else if c.doubtful {
-		return min(g, nearly)
+	g, spare := gradeOf(c.Support, c.Broken), 0
+	if c.form == equalForm || c.form == boundForm || c.form == sameForm || c.form == balanceForm {
+		spare = 1
 	}
-	return g
+	tooMany := func(seen, broken int) bool {
+		most := seen/holdsShare + spare
+		if c.Sampled { // a sample may have more than its share, by two standard deviations
+			most += int(2 * math.Sqrt(float64(most)))
+		}
+		return broken > most
+	}
+	switch {
+	case g == refuted:
+		return refuted
+	case tooMany(c.Support+c.Broken, c.Broken), tooMany(c.old.seen, c.old.broken):
+		return nearly
+	}
+	return holds
 }
 
 // strength grows with the support. Beyond a few hundred instances, more of them tell little.

@@ -80,13 +80,14 @@ func (k *checker) run(ctx context.Context, list []*candidate, places []int) erro
 	for name := range s.Data {
 		read[name], rewrites = k.fields[name], rewrites || k.fields[name].reader != nil
 	}
-	for _, c := range list {
-		c.Support, c.Broken, c.Exceptions = 0, 0, nil
-	}
 	n, progress := k.seen.Count, cmp.Or(k.seen.Progress, &Progress{})
 	if places != nil {
 		n = len(places)
 	}
+	for _, c := range list {
+		c.Support, c.Broken, c.Exceptions, c.Sampled = 0, 0, nil, n < k.seen.Count
+	}
+	progress.Done.Store(0)
 	progress.Total.Store(int64(n))
 	k.refused = 0
 	for i := 0; i < n && ctx.Err() == nil; i++ {

@@ -68,6 +68,24 @@ func (s *sample) timeoutsImply(c *candidate, timeouts map[string]float64) bool {
 	return true
 }
 
+// unified gives the equality of a field the longer formula that it has at another action, if the further sum is always 0 here.
+// Then both are one rule.
+func (s *sample) unified(found []*candidate) []*candidate {
+	for _, c := range found {
+		for _, o := range found {
+			if c.form != equalForm || o.form != equalForm || c.about != o.about || !slices.Equal(c.Per, o.Per) || len(o.amounts) != len(c.amounts)+1 {
+				continue
+			}
+			further := o.amounts[len(o.amounts)-1]
+			sum := path("sum", further[0], further[1])
+			if (o.Require == c.Require+" + "+sum || o.Require == c.Require+" - "+sum) && !s.enables(s.reach(s.targets(further[0])), c.Actions[0]) {
+				c.Require, c.says, c.fields, c.amounts, c.totals = o.Require, o.says, o.fields, o.amounts, true
+			}
+		}
+	}
+	return found
+}
+
 // merged joins the candidates that differ only in their action. Deadlines stay apart, since one that is open keeps others from opening.
 func merged(found []*candidate) (list []*candidate) {
 	for _, c := range found {

@@ -128,6 +128,9 @@ func (s *sample) deadline(a *action) (found []*candidate) {
 	sets := s.outcomes(a)
 	soonest := func(like expectation, sets [][]*action) (chosen *expectation) {
 		for _, set := range sets {
+			if len(set) > 1 && chosen != nil && chosen.grade() == holds && len(chosen.expect) == 1 {
+				break
+			}
 			e := like
 			if e.expect = set; slices.ContainsFunc(set, func(b *action) bool { return !b.hasKey(e.key) }) {
 				continue
@@ -141,7 +144,10 @@ func (s *sample) deadline(a *action) (found []*candidate) {
 	}
 	chosen := soonest(expectation{action: a}, sets)
 	for _, key := range a.keys { // each part of an instance needs its own answer, which says more
-		if e := soonest(expectation{action: a, key: key}, sets); e != nil && (chosen == nil || e.grade() >= chosen.grade()) && (key.kind == textType && !key.sorts() || key.identifies()) {
+		if !key.identifies() && (key.kind != textType || key.sorts()) {
+			continue
+		}
+		if e := soonest(expectation{action: a, key: key}, sets); e != nil && (chosen == nil || e.grade() >= chosen.grade()) {
 			chosen = e
 			break
 		}
@@ -241,7 +247,7 @@ func (e *expectation) candidate() *candidate {
 	for _, b := range e.expect {
 		c.Expect = append(c.Expect, b.name)
 	}
-	c.Within, c.opens, c.limit, c.doubtful = e.limit.String(), e.opens, e.seconds, e.grade() != holds
+	c.Within, c.opens, c.limit, c.old = e.limit.String(), e.opens, e.seconds, e.tally
 	says := "after %s, " + plainList(c.Expect, "or") + " follows within " + c.Within
 	if e.due != nil {
 		root, whose := "data", "its "+plain(e.due.name)

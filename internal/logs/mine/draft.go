@@ -47,6 +47,8 @@ type Rule struct {
 	Says string
 	// Support counts the instances in which it held, and Broken those in which it did not.
 	Support, Broken int
+	// Sampled is set if these count only a sample of the instances. That is never so for what is proposed.
+	Sampled bool
 	// Exceptions has the first MaxExceptions of Broken.
 	Exceptions []Exception
 }
@@ -78,6 +80,8 @@ type Seen struct {
 	Notation eventlog.Notation
 	// Progress may be nil.
 	Progress *Progress
+	// mayHave, unless it is nil, is a quick test whether an instance has an action that passes a test.
+	mayHave func(i int, test func(action string) bool) bool
 	// copied has the fields of the metadata that each step repeats.
 	copied []string
 }
@@ -100,7 +104,7 @@ func (d *Draft) AddRules(ctx context.Context, seen Seen) error {
 		if err := c.run(ctx, proposed, nil); err != nil {
 			return err
 		}
-		proposed = slices.DeleteFunc(proposed, func(c *candidate) bool { return c.grade() != holds })
+		proposed = ranked(slices.DeleteFunc(proposed, func(c *candidate) bool { return c.grade() != holds }))
 	}
 	d.Instances = seen.Count
 	if seen.Count < MinSupport {
@@ -122,5 +126,5 @@ func (s *sample) candidates() (found []*candidate) {
 		found = slices.Concat(found, s.amounts(a), s.sameValues(a), s.once(a), s.onlyFor(a), s.deadline(a))
 	}
 	found = s.withoutImplied(slices.Concat(found, s.earlierSteps(), s.timeouts()))
-	return slices.Concat(merged(found), s.presence(), s.unchanged())
+	return slices.Concat(merged(s.unified(found)), s.presence(), s.unchanged())
 }

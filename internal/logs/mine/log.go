@@ -25,6 +25,8 @@ type LogOptions struct {
 	// Now is the latest time until which the log can be complete.
 	Now      time.Time
 	Progress *Progress
+	// Read, unless it is nil, is called when the log is read, and the search for rules begins.
+	Read func()
 }
 
 // FromLog discovers a specification in a log that has not been read yet.
@@ -45,6 +47,9 @@ func FromLog(ctx context.Context, log *eventlog.Log, o LogOptions) (*Draft, erro
 	if d.Text, err = s.YAML(); err != nil || !o.Rules {
 		return d, err
 	}
+	if o.Read != nil {
+		o.Read()
+	}
 	def, err := compile.Specification(s.Proto())
 	if err != nil {
 		return nil, err
@@ -57,7 +62,7 @@ func FromLog(ctx context.Context, log *eventlog.Log, o LogOptions) (*Draft, erro
 	kept.findCopied()
 	return d, d.AddRules(ctx, Seen{
 		Count: len(kept.cases), Instance: func(i int) Instance { return Instance{reading.Plan(kept.at(i)), end} },
-		Notation: log.Notation(), Progress: o.Progress, copied: kept.copied,
+		Notation: log.Notation(), Progress: o.Progress, copied: kept.copied, mayHave: kept.has,
 	})
 }
 
@@ -147,6 +152,12 @@ func (k *keptCases) at(i int) eventlog.Case {
 		}
 	}
 	return c
+}
+
+// has reports whether a case has an activity that passes a test.
+func (k *keptCases) has(i int, test func(activity string) bool) bool {
+	events := k.cases[i].events
+	return len(events) == 0 || slices.ContainsFunc(events, func(e keptEvent) bool { return test(k.names[e.activity]) })
 }
 
 func (k *keptCases) all() iter.Seq[eventlog.Case] {

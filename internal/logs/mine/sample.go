@@ -115,9 +115,13 @@ func newSample(base *spec.Specification, seen Seen) *sample {
 func (s *sample) pick(seen Seen) (picked []Instance) {
 	have, steps := map[string]int{}, 0
 	var names []string
+	needed := func(name string) bool { return have[name] < sampleInstances }
 	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(seen.Count) {
 		if steps >= sampleSteps {
 			break
+		}
+		if seen.mayHave != nil && !seen.mayHave(i, needed) {
+			continue
 		}
 		in := seen.Instance(i)
 		names = append(names[:0], "\x00"+in.Start.State)
@@ -127,7 +131,7 @@ func (s *sample) pick(seen Seen) (picked []Instance) {
 		for _, row := range in.Past.GetSteps() {
 			names = append(names, "\x01"+row.Action) // a past must not crowd out the few steps that were seen
 		}
-		if !slices.ContainsFunc(names, func(name string) bool { return have[name] < sampleInstances }) {
+		if !slices.ContainsFunc(names, needed) {
 			continue
 		}
 		steps += len(names)

@@ -69,6 +69,9 @@ func (c *candidate) describe() {
 // Held returns the support as a sentence.
 func (r *Rule) Held() string {
 	all := wording.Count(r.Support+r.Broken, "instance")
+	if r.Sampled {
+		all += " of a sample"
+	}
 	if r.Broken == 0 {
 		return "Held in all " + all + "."
 	}

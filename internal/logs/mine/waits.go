@@ -118,7 +118,7 @@ func (s *sample) timeouts() (found []*candidate) {
 		if l := s.limitOf(stays[state]); l.grade() != refuted {
 			c := &candidate{form: timeoutForm, about: state, says: "An instance leaves " + plain(state) + " within " + l.String() + "."}
 			c.State, c.Timeout, c.Support, c.Broken = state, time.Duration(l.seconds)*time.Second, l.seen-l.broken, l.broken
-			c.doubtful = l.grade() != holds
+			c.old = l.tally
 			found = append(found, c)
 		}
 	}

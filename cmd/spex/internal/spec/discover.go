@@ -5,6 +5,7 @@ import (
 	"io"
 	"runtime/debug"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -68,6 +69,9 @@ printed as by 'spex spec get -o json'.
 
 func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f logfile.Flags, o mine.LogOptions) error {
 	defer debug.SetGCPercent(debug.SetGCPercent(logfile.GCPercent))
+	if o.Rules {
+		debug.SetGCPercent(2 * logfile.GCPercent)
+	}
 	log, err := f.Open(a, path)
 	if err != nil {
 		return err
@@ -75,9 +79,14 @@ func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f logfile.Flag
 	defer log.Close()
 	o.Now, o.Progress = a.Now(), &mine.Progress{}
 	o.Reading = logcheck.Options{ActivityNamed: c.Flags().Changed("activity"), OldStateNamed: c.Flags().Changed("from-state")}
+	var read atomic.Bool
+	o.Read = func() {
+		read.Store(true)
+		debug.SetGCPercent(4 * logfile.GCPercent) // the table is gone, and the judge makes much garbage
+	}
 	progress := a.StartProgress(func() string {
-		if done, total := log.Progress(); !o.Rules || o.Progress.Total.Load() == 0 && done != total {
-			return logfile.ProgressLine(done, total)
+		if !read.Load() {
+			return logfile.ProgressLine(log.Progress())
 		}
 		return miningProgress(o.Progress)
 	})
