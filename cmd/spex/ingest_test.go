@@ -91,6 +91,14 @@ func discoverySession(s session) {
 	s.says("spec discover m.yaml --name order", 2, `a specification of the mapping: "job"`)
 	s.says("spec discover m.yaml --out m.yaml", 2, "the mapping itself")
 	s.says("spec discover m.yaml", 0, "transitions: - {from: created, action: active, to: active} # seen 2 times", "to: completed} # seen once", "to: archived} # not seen")
+	s.writeMapping("state: e.status, begins: e.new, data: {cost: e.cost}, meta: {budget: e.budget}")
+	s.sh.stdin = ""
+	for job := range 100 {
+		s.sh.stdin += fmt.Sprintf(`{"job":%d,"status":"created","new":true,"budget":%d}`+"\n"+`{"job":%[1]d,"status":"done","cost":%[3]d}`+"\n", job, job+1, job+1+job/99)
+	}
+	s.says("spec discover m.yaml --rules --out job.yaml", 0, "2 rules, 0 timeouts", "expect under 0.5% of future steps to be new", "done-cost-adds-up has 1 exception, first 99")
+	s.says("spec apply job.yaml", 0)
+	s.says("ingest m.yaml --fail-on-deviation", 1, "done-cost-adds-up")
 	s.sh.stdin = ""
 	s.says("spec discover m.yaml", 3, "no step of job was seen")
 	s.write("followed.yaml", "name: jobs\nsource: {jsonl: {file: jobs.log, follow: true}}\nsteps: [{spec: job, id: e.job, state: e.status}]")

@@ -120,7 +120,7 @@ func (s *sample) amounts(a *action) (found []*candidate) {
 			}
 			equals[f] = best(equals[f], comparison{table: t, left: side{first: data}}, sides, fits)
 			singles[f] = best(singles[f], comparison{table: t, left: side{first: data}, bound: true}, sides, fits)
-			if s.repeats(a.name) {
+			if s.repeats(a.name) && !f.ordinal {
 				totals[f] = best(totals[f], comparison{table: t, left: side{own, data, 1}, bound: true}, sides, fits)
 			}
 		}

@@ -144,7 +144,7 @@ func (s *sample) deadline(a *action) (found []*candidate) {
 	}
 	chosen := soonest(expectation{action: a}, sets)
 	for _, key := range a.keys { // each part of an instance needs its own answer, which says more
-		if !key.identifies() && (key.kind != textType || key.sorts()) {
+		if !key.namesParts() {
 			continue
 		}
 		if e := soonest(expectation{action: a, key: key}, sets); e != nil && (chosen == nil || e.grade() >= chosen.grade()) {
@@ -168,8 +168,9 @@ func (s *sample) deadline(a *action) (found []*candidate) {
 	if chosen != nil {
 		found = append(found, chosen.candidate())
 	}
-	if chosen == nil || chosen.grade() != holds {
-		found = append(found, s.conditional(a, sets)...)
+	// Beside a deadline for all steps, one for some is worth a rule only if it is about a step before that.
+	if e := s.conditional(a, sets); e != nil && (chosen == nil || chosen.grade() != holds || !slices.Equal(e.expect, chosen.expect) && e.seconds <= chosen.seconds) {
+		found = append(found, e.candidate())
 	}
 	return found
 }
@@ -191,14 +192,14 @@ func (s *sample) conditions(a *action) (list []*condition) {
 
 // conditional finds the deadline of an action that holds for the largest part of its steps, and fails too often elsewhere for that
 // to be chance.
-func (s *sample) conditional(a *action, sets [][]*action) []*candidate {
-	var chosen *expectation
+func (s *sample) conditional(a *action, sets [][]*action) (chosen *expectation) {
+	conditions := s.conditions(a)
 	for _, set := range sets {
-		if len(set) > 1 {
+		if len(set) > 1 || len(conditions) == 0 {
 			break
 		}
 		all := (&expectation{action: a, expect: set}).waits()
-		for _, opens := range s.conditions(a) {
+		for _, opens := range conditions {
 			e := &expectation{action: a, expect: set, opens: opens}
 			if e.limit = s.limitOf(e.waits()); e.grade() != holds {
 				continue
@@ -209,10 +210,7 @@ func (s *sample) conditional(a *action, sets [][]*action) []*candidate {
 			}
 		}
 	}
-	if chosen == nil {
-		return nil
-	}
-	return []*candidate{chosen.candidate()}
+	return chosen
 }
 
 // isAhead reports whether the time in a field is still to come at nearly all steps.

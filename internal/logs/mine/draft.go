@@ -120,10 +120,12 @@ func (d *Draft) AddRules(ctx context.Context, seen Seen) error {
 // candidates runs all finders.
 func (s *sample) candidates() (found []*candidate) {
 	for _, a := range s.actions {
-		if len(a.instances) < MinSupport {
-			continue
+		found = append(found, s.once(a)...)
+	}
+	for _, a := range s.actions {
+		if len(a.instances) >= MinSupport {
+			found = slices.Concat(found, s.amounts(a), s.sameValues(a), s.onlyFor(a), s.deadline(a))
 		}
-		found = slices.Concat(found, s.amounts(a), s.sameValues(a), s.once(a), s.onlyFor(a), s.deadline(a))
 	}
 	found = s.withoutImplied(slices.Concat(found, s.earlierSteps(), s.timeouts()))
 	return slices.Concat(merged(s.unified(found)), s.presence(), s.unchanged())

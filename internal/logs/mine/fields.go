@@ -37,6 +37,8 @@ type field struct {
 	whole  bool
 	// copied is set if each step only repeats the metadata.
 	copied bool
+	// ordinal is set if the field numbers the parts of an instance. Its sums mean nothing.
+	ordinal bool
 }
 
 var namesThing = regexp.MustCompile(`(?i:(^|[\W_])(id|no|nr|num|number|key|code|line|seq|index|position|ref|resource))$|[a-z](Id|ID|No|Number|Key|Code)$`)
@@ -50,6 +52,11 @@ func (f *field) isAmount() bool { return f.kind == numberType && !(f.whole && f.
 // mayBeKey reports whether the field may tell the parts of an instance apart.
 func (f *field) mayBeKey() bool {
 	return f.kind == textType || f.kind == numberType && f.whole && (f.identifies() || len(f.values) <= fewValues)
+}
+
+// namesParts reports whether a key is likely to name the parts of an instance, and not their kinds or sizes.
+func (f *field) namesParts() bool {
+	return f.identifies() || f.ordinal || f.kind == textType && !f.sorts()
 }
 
 // sorts reports whether the field has a few values that name kinds.

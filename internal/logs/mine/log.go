@@ -172,9 +172,11 @@ func (k *keptCases) all() iter.Seq[eventlog.Case] {
 func (k *keptCases) findCopied() {
 	var same map[string]string
 	several := 0
-	for _, c := range k.cases[:min(len(k.cases), sampleInstances)] {
-		if len(c.events) == 0 {
+	for _, c := range k.cases {
+		if len(c.events) < 2 {
 			continue
+		} else if several++; several > sampleInstances {
+			break
 		}
 		first := c.events[0].data.Map()
 		if same == nil {
@@ -191,9 +193,6 @@ func (k *keptCases) findCopied() {
 		}
 		if len(same) == 0 {
 			return
-		}
-		if len(c.events) > 1 {
-			several++
 		}
 	}
 	if several >= MinSupport {

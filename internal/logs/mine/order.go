@@ -9,9 +9,9 @@ import (
 // beyondChance is how often chance must be expected to break a rule that held, before the rule counts. The odds of none are then 1 in 3,000.
 const beyondChance = 8
 
-// once finds that an action happens once in an instance, or else once for each value of a key.
+// once finds that an action happens once in an instance, or else once for each value of a key. It marks the ordinal fields.
 func (s *sample) once(a *action) (found []*candidate) {
-	if !s.repeats(a.name) {
+	if len(a.instances) < MinSupport || !s.repeats(a.name) {
 		return nil
 	}
 	for _, key := range a.keysAndNone() {
@@ -42,13 +42,13 @@ func (s *sample) once(a *action) (found []*candidate) {
 			}
 			// Either the key names a thing, or its values would often have met in one instance.
 			if float64(pairs)*float64(alike)/float64(steps)/float64(steps) >= beyondChance {
-				c.form = oncePerForm
-			} else if key.kind != textType && !key.identifies() || s.namesEvents(key) {
+				c.form, key.ordinal = oncePerForm, key.kind == numberType
+			} else if weak := slices.ContainsFunc(found, func(o *candidate) bool { return o.form == onceForm && o.Per != nil }); key.kind != textType && !key.identifies() || s.namesEvents(key) || weak {
 				continue
 			}
 			c.about, c.says = key.name, "An instance has at most one %s for each "+plain(key.name)+"."
 		}
-		if found = append(found, c); t.grade() == holds {
+		if found = append(found, c); key == nil && t.grade() == holds {
 			break
 		}
 	}
@@ -121,7 +121,7 @@ func (s *sample) earlierSteps() (found []*candidate) {
 			}
 			var key *field
 			for _, k := range a.keys {
-				if key != nil || !b.hasKey(k) || k.kind != textType && !k.identifies() {
+				if key != nil || !b.hasKey(k) || k.kind != textType && !k.namesParts() {
 					continue
 				}
 				if keyed := follows(a, b, k); keyed.grade() >= t.grade() {

@@ -164,7 +164,7 @@ func (s side) join(text func(*term) string, plus, minus string) string {
 // sides returns what an amount may be compared with, the simplest first. Two sums must be of the same field.
 func (t *table) sides() (sides []side) {
 	terms := slices.DeleteFunc(slices.Clone(t.terms), func(x *term) bool {
-		return !slices.ContainsFunc(x.values, func(v float64) bool { return v != 0 && !math.IsNaN(v) })
+		return x.action != nil && x.field.ordinal || !slices.ContainsFunc(x.values, func(v float64) bool { return v != 0 && !math.IsNaN(v) })
 	})
 	for _, x := range terms {
 		sides = append(sides, side{first: x})
