@@ -188,6 +188,7 @@ func checkHarmless(t *testing.T, what, out string, coloured bool) {
 var hostileCommands = map[string][]string{
 	"spex backup create": {"DIR"}, "spex backup list": {"DIR"}, "spex backup verify": {"DIR"}, "spex restore": {"DIR"},
 	"spex check":                {"MODEL", "--specs", "FILE"},
+	"spex attach":               {allowed, "--out", "DIR"},
 	"spex changes":              {},
 	"spex ingest drop-slot":     {"MAPPING"},
 	"spex ingest release":       {"jobs"},

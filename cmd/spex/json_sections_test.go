@@ -44,6 +44,7 @@ var jsonCommands = []jsonSection{
 	{"deviations mark", "model.markedJSON", ""},
 	{"namespaces", "[]spec.namespaceJSON", ""},
 	{"watch", "watch.WatchJSON", "There is one for each report or gap, **on its own line**, written immediately."},
+	{"attach", "attach.attachJSON", ""},
 	{"ingest", "ingest.ingestJSON", ""},
 	{"ingest --dry-run", "ingest.mappedStepJSON", "There is one for each step, **on its own line**, written immediately."},
 	{"log info", "logs.LogInfoJSON", ""},

@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/cluster"
 	"github.com/spexio/spex/cmd/spex/drill"
+	"github.com/spexio/spex/cmd/spex/internal/attach"
 	"github.com/spexio/spex/cmd/spex/internal/compare"
 	"github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/instance"
@@ -58,7 +59,7 @@ func newRootCommand(a *cli.App) *cobra.Command {
 	a.AddFlags(root)
 	addCompletions(a, root)
 	cli.SetHelp(root, offline,
-		cli.CommandGroup{Title: "Check a running system", Names: "spec namespaces instance model deviations watch ingest replay refused"},
+		cli.CommandGroup{Title: "Check a running system", Names: "attach spec namespaces instance model deviations watch ingest replay refused"},
 		cli.CommandGroup{Title: "Check files, without a server", Names: "check diff log lts"},
 		cli.CommandGroup{Title: "Run a cluster", Names: "dev server cluster cert token changes notify backup restore recover"},
 		cli.CommandGroup{Title: "Measure and test a cluster", Names: "bench drill"})
@@ -66,7 +67,7 @@ func newRootCommand(a *cli.App) *cobra.Command {
 }
 
 // offline are the commands that ask no server.
-var offline = []string{"server", "dev", "check", "diff", "log", "lts", "cert", "recover", "spec lint", "spec discover", "token generate", "drill agent",
+var offline = []string{"attach", "server", "dev", "check", "diff", "log", "lts", "cert", "recover", "spec lint", "spec discover", "token generate", "drill agent",
 	"backup list", "backup verify", "refused list", "refused discard", "completion"}
 
 // commands returns the top-level commands.
@@ -77,6 +78,7 @@ func commands(a *cli.App) []*cobra.Command {
 		spec.NewNamespacesCommand(a),
 		instance.NewCommand(a),
 		model.NewCommand(a),
+		attach.NewCommand(a),
 		ingest.NewCommand(a),
 		logs.NewReplayCommand(a),
 		instance.NewRefusedCommand(a),

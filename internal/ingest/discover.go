@@ -38,6 +38,8 @@ type Discovery struct {
 	// kept is nil unless rules are wanted.
 	kept     *keptInstances
 	notation eventlog.Notation
+	// Advice may be set until the draft is made.
+	Advice Advice
 	// Steps counts all steps. Untracked ones were past MaxDiscovered. Missed ones named another state to come
 	// from than their instance was in, which no specification allows.
 	Steps, Untracked, Missed int64
@@ -154,7 +156,7 @@ func (d *Discovery) noteStay(action string, in tracked, known bool) {
 
 // result returns the specification, and its YAML with a comment on each transition.
 func (d *Discovery) result() (*spec.Specification, []byte, error) {
-	if len(d.counts)+len(d.found) == 0 {
+	if !d.HasStates() {
 		return nil, nil, fmt.Errorf("no step of %s was seen: watch for longer, or try the mapping with 'spex ingest --dry-run'", d.name)
 	}
 	s := &spec.Specification{Name: d.name, FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION}
@@ -163,6 +165,7 @@ func (d *Discovery) result() (*spec.Specification, []byte, error) {
 	for _, action := range slices.Sorted(maps.Keys(d.stays)) {
 		s.Stays = append(s.Stays, spec.Stay{Actions: []string{action}, States: slices.Sorted(maps.Keys(d.stays[action]))})
 	}
+	d.adviseStays(s)
 	s.Normalize()
 	plain, err := s.YAML()
 	if err != nil {

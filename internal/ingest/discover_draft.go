@@ -51,6 +51,7 @@ func (d *Discovery) Draft(ctx context.Context, now time.Time, progress *mine.Pro
 	}
 	return draft, draft.AddRules(ctx, mine.Seen{
 		Count: len(d.kept.all), Instance: func(i int) mine.Instance { return d.kept.instance(i, now) }, Notation: d.notation, Progress: progress,
+		Advice: d.Advice.Advice,
 	})
 }
 

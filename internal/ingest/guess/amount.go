@@ -9,9 +9,12 @@ import (
 	"github.com/spexio/spex/internal/ingest/schema"
 )
 
+// maxCandidates bounds the columns whose pairs are tried.
+const maxCandidates = 24
+
 var (
 	totalWords  = vocabularyOf("total amount grandtotal")
-	amountWords = vocabularyOf("subtotal price sum cost fee cent value principal shipping tax")
+	amountWords = vocabularyOf("subtotal price sum cost fee cent value principal shipping postage tax")
 	// neutralWords do not change what an amount is of.
 	neutralWords = vocabularyOf("grand cent minor in gross with incl including unit")
 	// Columns with countWords are no money, and those with mirrorWords follow the payments.
@@ -79,21 +82,26 @@ func (p *Plan) amount(t *schema.Table, isLine bool) (a Amount) {
 		}
 		return n
 	}
-	a.candidates = columnNames(t, func(c schema.Column) bool {
+	numbers := columnNames(t, func(c schema.Column) bool {
 		foreign := besides(c.Name, own)
-		return isNumber(c) && (totalWords.in(c.Name) || amountWords.in(c.Name)) && !slices.ContainsFunc(foreign, countWords.has) && !slices.ContainsFunc(foreign, mirrorWords.has) &&
-			!slices.Contains(t.Key, c.Name)
+		return isNumber(c) && !slices.ContainsFunc(foreign, countWords.has) && !slices.ContainsFunc(foreign, mirrorWords.has) && !slices.Contains(t.Key, c.Name)
 	})
+	isNamed := func(name string) bool { return totalWords.in(name) || amountWords.in(name) }
+	a.candidates = slices.DeleteFunc(slices.Clone(numbers), func(name string) bool { return !isNamed(name) })
 	if len(a.candidates) == 0 {
 		return a
 	}
 	slices.SortStableFunc(a.candidates, func(x, y string) int { return doubt(x) - doubt(y) })
 	best := a.candidates[0]
-	a.Columns, a.Plain = []string{best}, doubt(best) == 0 || len(a.candidates) == 1
-	price := slices.IndexFunc(a.candidates, func(name string) bool { return (vocabulary{"price", "unit"}).in(name) && !(vocabulary{"total"}).in(name) })
+	a.Columns, a.Plain = []string{best}, doubt(best) == 0
+	price := slices.IndexFunc(a.candidates, func(name string) bool {
+		return (vocabulary{"price", "unit"}).in(name) && !(vocabulary{"total"}).in(name)
+	})
 	if quantity := quantityOf(t); isLine && quantity != "" && price >= 0 && (doubt(best) > 0 || best == a.candidates[price]) {
 		a.Columns, a.Product = []string{quantity, a.candidates[price]}, true
 	}
+	a.candidates = append(a.candidates, slices.DeleteFunc(numbers, isNamed)...)
+	a.candidates = a.candidates[:min(len(a.candidates), maxCandidates)]
 	return a
 }
 
@@ -126,7 +134,7 @@ func (p *Plan) refineAmount(n *Node) {
 	}
 	for i, a := range n.Amount.candidates {
 		for _, b := range n.Amount.candidates[i+1:] {
-			options = append(options, Amount{Columns: []string{a, b}})
+			options = append(options, Amount{Columns: columnNames(n.Table, func(c schema.Column) bool { return c.Name == a || c.Name == b })})
 		}
 	}
 	best := 0

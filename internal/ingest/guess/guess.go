@@ -61,13 +61,13 @@ type Node struct {
 	// The Columns of a row have the values of the Targets of its Parent, which is nil for the first node.
 	Parent           *Node
 	Columns, Targets []string
-	// Status is nil unless each row is an instance.
+	// Status is nil if the table has none.
 	Status *Status
 	Role   Role
 	Amount Amount
 	// Counts has the states in which a row is a step of its owner. It is empty if the table has no status, or no state is known.
 	Counts []string
-	// Time is the column that says when a row was made, and Deleted the one that marks it as deleted. They may be empty.
+	// Time is the column that says when a row has counted, and Deleted the one that marks it as deleted. They may be empty.
 	Time, Deleted string
 	// History is nil unless a table has the earlier states of the rows.
 	History *History
@@ -75,6 +75,25 @@ type Node struct {
 	histories []*History
 	// shared is set if its rows may belong to several parents.
 	shared bool
+	// forgone is set if its rows are no instances, although they have a status.
+	forgone bool
+}
+
+// HasInstances reports whether each row is an instance.
+func (n *Node) HasInstances() bool { return n.Status != nil && !n.forgone }
+
+// Forgo leaves the instances of a child out of the mapping, with all that belongs to them. Its rows still count for their owner.
+func (p *Plan) Forgo(n *Node) {
+	n.forgone = true
+	p.Nodes = slices.DeleteFunc(p.Nodes, func(o *Node) bool {
+		for above := o.Parent; above != nil; above = above.Parent {
+			if above == n {
+				p.LeftOut = append(p.LeftOut, LeftOut{o.Table, "it belongs to " + n.Table.Name + ", of which no row was seen"})
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // Role says what the rows of a table are to their owner.
@@ -128,9 +147,17 @@ func (p *Plan) Refine(sample schema.Sample) error {
 		if n.History = p.bestHistory(n); n.Parent != nil {
 			n.Counts = p.counts(n)
 		}
+		for _, h := range n.histories {
+			if _, refers := p.keyTo(h.Table, n.Table); refers && h != n.History && p.nodeOf(h.Table) == nil {
+				p.leaveOut(n, h.Table, "it is a log")
+			}
+		}
 	}
 	for _, n := range p.Nodes {
-		p.refineAmount(n)
+		// A row with a status counts later than it was made.
+		if p.refineAmount(n); n.Role != Event || n.Status != nil && p.chosen[flagTime][n.Table] == "" {
+			n.Time = ""
+		}
 	}
 	return nil
 }

@@ -223,6 +223,17 @@ payouts: *id claim_no>claims.no tenant>claims.tenant value:decimal`, want: `
 claims status=stage history=claim_log[[filed checked paid]]
 payouts event of claim amount=value`,
 			inMapping: []string{`"claim-" + string(e.after.tenant) + ":" + string(e.after.claim_no)`}},
+		"link tables without foreign keys, and a refund three hops away": {tables: `
+order: *id:text status:pending|completed
+order_payment_collection: id:text *order_id:text *payment_collection_id:text created_at:time deleted_at:time?
+payment_collection: *id:text status:not_paid|completed amount:decimal refunded_amount:decimal
+payment: *id:text payment_collection_id:text amount:decimal
+refund: *id:text payment_id:text amount:decimal`, want: `
+order status=status
+order_payment_collection leads from order
+payment_collection event of order status=status amount=amount counts=completed
+payment event of payment_collection amount=amount
+refund event of payment_collection amount=amount`},
 		"a log about something else": {tables: "jobs: *id status:text\n+ 1 done\njob_events: *id job_id>jobs status:text\n+ 1 1 200",
 			want: "jobs status=status history=job_events[]its entries do not end in the states of their rows"},
 	} {

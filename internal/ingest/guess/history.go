@@ -44,7 +44,9 @@ func (p *Plan) histories(n *Node) (all []*History) {
 	named, _ := p.named(n.Table, chosen) // it has been checked
 	for _, t := range p.tables {
 		own := besides(t.Name, words(n.Table.Name))
-		isLog := slices.ContainsFunc(own, func(w string) bool { return historyWords.has(w) || statusWords.has(w) || strings.HasPrefix(w, "historical") })
+		isLog := slices.ContainsFunc(own, func(w string) bool {
+			return historyWords.has(w) || statusWords.has(w) || strings.HasPrefix(w, "historical")
+		})
 		if _, refused := p.chosen[flagWithout][t]; t == n.Table || refused || isChosen && t != named || !isChosen && !isLog {
 			continue
 		}

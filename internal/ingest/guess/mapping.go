@@ -12,8 +12,8 @@ import (
 	"github.com/spexio/spex/internal/text/termtext"
 )
 
-// SetAmount is the action that tells an instance its amount, and EditAmount the one that says that this has changed within a state.
-const SetAmount, EditAmount = "set_amount", "edit_amount"
+// The amounts of the action ChangeAmount add up to that of an instance. EditAmount says that this has changed within a state.
+const ChangeAmount, EditAmount = "change_amount", "edit_amount"
 
 // Action returns the action that a row is to its owner.
 func (n *Node) Action() string {
@@ -25,31 +25,6 @@ func (n *Node) Action() string {
 
 // Correction returns the action that takes back an amount which has counted.
 func (n *Node) Correction() string { return "correct_" + n.Name }
-
-// A Stay is an action that keeps the state of an instance.
-type Stay struct {
-	Action string
-	// Of has the rows that it stands for.
-	Of *Node
-	// Edits is set if it changes amounts, and Anywhere if no state should forbid it.
-	Edits, Anywhere bool
-}
-
-// Stays returns the actions that the mapping has for the instances of a node, besides their changes of state.
-func (p *Plan) Stays(n *Node) (stays []Stay) {
-	if n.Amount.Exists() {
-		stays = append(stays, Stay{Action: SetAmount, Of: n, Anywhere: true}, Stay{Action: EditAmount, Of: n, Edits: true})
-	}
-	for _, child := range p.Nodes {
-		if child.Role == Passage || child.Owner() != n {
-			continue
-		}
-		if stays = append(stays, Stay{Action: child.Action(), Of: child, Edits: child.Role == Line}); child.isMoney() {
-			stays = append(stays, Stay{Action: child.Correction(), Of: child, Edits: true})
-		}
-	}
-	return stays
-}
 
 // Name returns the name of the mapping.
 func (p *Plan) Name() string {
@@ -73,7 +48,7 @@ func (p *Plan) Mapping() []byte {
 	m := &mappingText{Plan: p, keys: map[string]string{}}
 	var tables []string
 	for _, n := range p.Nodes {
-		if tables = append(tables, inFlow(n.Table.String())); n.Status != nil {
+		if tables = append(tables, inFlow(n.Table.String())); n.HasInstances() {
 			m.instance(n)
 		}
 		switch {
@@ -108,27 +83,31 @@ func (m *mappingText) step(of, rows *Node, comment string, pairs ...string) {
 const after, before = "e.after", "e.before"
 
 func (m *mappingText) instance(n *Node) {
-	id, state, amount := scalar(idOf(n, after, n.Table.Key)), n.Status.expression(after), m.amountOf(n, after)
+	id, state, amount := scalar(idOf(n, after, n.Table.Key)), n.Status.expression(after), n.amountOf(after)
 	var from, opening, parent string
 	if n.Amount.Exists() { // then the old rows are there anyway
-		from, opening = scalar(n.Status.expression(before)), fmt.Sprintf("{%s: {data: {amount: %s}}}", SetAmount, inFlow(amount))
+		from, opening = scalar(n.Status.expression(before)), fmt.Sprintf("{%s: {data: {amount: %s}}}", ChangeAmount, inFlow(amount))
 	}
 	if n.Parent != nil {
 		owner, _ := m.ownerOf(n)
 		parent = scalar(owner)
 	}
-	m.step(n, n, fmt.Sprintf("Each row of %s is an instance, whose state is in %s.", n.Table.Name, n.Status.Column),
+	m.step(n, n, fmt.Sprintf("Each row of %s is an instance. Its state is in the column %s.", n.Table.Name, n.Status.Column),
 		"id", id, "state", scalar(state), "from", from, "begins", `e.op == "c"`, "parent", parent, "opening", opening)
 	if !n.Amount.Exists() {
 		return
 	}
-	was := m.amountOf(n, before)
+	was := n.amountOf(before)
 	changed := fmt.Sprintf(`e.op == "u" && %s != %s`, amount, was)
-	m.step(n, n, fmt.Sprintf("Rules read its present amount as last.%s.amount.", SetAmount),
-		"when", scalar(`e.op == "c" || `+changed), "id", id, "action", action(SetAmount), "data", "{amount: "+inFlow(amount)+"}", "on_delete", "skip")
-	m.step(n, n, "The amount changes, and the state does not.",
+	if columns := n.Amount.Columns; len(columns) == 1 {
+		changed = fmt.Sprintf(`e.op == "u" && %s != %s`, field(after, columns[0]), field(before, columns[0]))
+	}
+	m.step(n, n, fmt.Sprintf("Each change of its amount is a step, so rules read the present one as sum.%s.amount.", ChangeAmount),
+		"when", scalar(`e.op == "c" || `+changed), "id", id, "action", action(ChangeAmount),
+		"data", "{amount: "+inFlow(fmt.Sprintf(`%s - (e.op == "c" ? 0 : %s)`, amount, was))+"}", "on_delete", "skip")
+	m.step(n, n, "Such a change without one of the state is an edit, which only some states allow.",
 		"when", scalar(fmt.Sprintf("%s && %s == %s", changed, field(after, n.Status.Column), field(before, n.Status.Column))),
-		"id", id, "action", action(EditAmount), "data", fmt.Sprintf("{amount: %s, old_amount: %s}", inFlow(amount), inFlow(was)), "on_delete", "skip")
+		"id", id, "action", action(EditAmount), "data", "{amount: "+inFlow(n.minus(amount, was))+"}", "on_delete", "skip")
 }
 
 func (m *mappingText) event(n *Node) {
@@ -137,9 +116,9 @@ func (m *mappingText) event(n *Node) {
 	counts := n.counting(after)
 	var data, at, onDelete string
 	if n.Amount.Exists() {
-		data = "{amount: " + inFlow(m.amountOf(n, after)) + "}"
+		data = "{amount: " + inFlow(n.amountOf(after)) + "}"
 	}
-	if n.Time != "" && (n.Status == nil || m.chosen[flagTime][n.Table] != "") { // otherwise it counts later than it was made
+	if n.Time != "" {
 		at = scalar(field(after, n.Time))
 	}
 	if n.isMoney() {
@@ -153,24 +132,22 @@ func (m *mappingText) event(n *Node) {
 	if !n.isMoney() {
 		return
 	}
-	amount, was := m.amountOf(n, after), m.amountOf(n, before)
+	amount, was := n.amountOf(after), n.amountOf(before)
 	if len(counts) > 0 {
 		amount = fmt.Sprintf("(%s ? %s : 0)", all(counts...), amount)
-	} else if len(n.Amount.Columns) > 1 {
-		amount = "(" + amount + ")"
 	}
 	when := slices.Concat([]string{`e.op == "u"`}, n.counting(before), n.keyed(before), linked, []string{was + " != " + amount})
 	m.step(owner, n, "What has counted is changed or taken back.",
-		"when", scalar(all(when...)), "id", scalar(id), "action", action(n.Correction()), "data", "{amount: "+inFlow(was+" - "+amount)+"}")
+		"when", scalar(all(when...)), "id", scalar(id), "action", action(n.Correction()), "data", "{amount: "+inFlow(n.minus(was, amount))+"}")
 }
 
 func (m *mappingText) line(n *Node) {
 	id, linked := m.ownerOf(n)
 	value := func(row string, conditions []string) string {
 		if conditions = append(conditions, n.present(row)...); len(conditions) > 0 {
-			return fmt.Sprintf("(%s ? %s : 0)", all(conditions...), m.amountOf(n, row))
+			return fmt.Sprintf("(%s ? %s : 0)", all(conditions...), n.amountOf(row))
 		}
-		return m.amountOf(n, row)
+		return n.amountOf(row)
 	}
 	now, was := value(after, nil), value(before, n.keyed(before))
 	difference := fmt.Sprintf(`(e.op == "d" ? 0 : %s) - (e.op == "c" ? 0 : %s)`, now, was)
@@ -274,13 +251,12 @@ func (s *Status) expression(row string) string {
 	return text
 }
 
-// amountOf counts null as 0 in a column that is seen to have it, or may.
-func (m *mappingText) amountOf(n *Node, row string) string {
-	rows := m.sample.Rows[n.Table]
+// amountOf counts null as 0. No sample shows whether a program inserts a row with null, and gives it its amount later.
+func (n *Node) amountOf(row string) string {
 	var terms []string
 	for _, c := range n.Amount.Columns {
 		term := field(row, c)
-		if !n.Table.Column(c).NotNull && (len(rows) < 100 || slices.ContainsFunc(rows, func(r schema.Row) bool { return r[c] == "" })) {
+		if !n.Table.Column(c).NotNull {
 			term = fmt.Sprintf("(%s == null ? 0 : %[1]s)", term)
 		}
 		terms = append(terms, term)
@@ -289,6 +265,14 @@ func (m *mappingText) amountOf(n *Node, row string) string {
 		return strings.Join(terms, " * ")
 	}
 	return strings.Join(terms, " + ")
+}
+
+// minus returns the difference of two amounts.
+func (n *Node) minus(a, b string) string {
+	if len(n.Amount.Columns) > 1 {
+		return a + " - (" + b + ")"
+	}
+	return a + " - " + b
 }
 
 // idOf returns the id of an instance, from the columns of a row that have its key.

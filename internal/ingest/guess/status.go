@@ -22,7 +22,6 @@ var (
 	// doneWords name the states in which a payment or a parcel has taken place. halfDoneWords do if a table has no such state.
 	doneWords     = vocabularyOf("settled paid succeeded success successful captured completed complete done finished processed shipped delivered sent fulfilled refunded")
 	halfDoneWords = vocabularyOf("approved confirmed accepted authorized authorised issued posted received")
-	endedWords    = vocabularyOf("cancelled canceled closed archived expired failed rejected declined voided void returned placed")
 )
 
 // A Status is a column with the state of a row.
@@ -156,7 +155,7 @@ func (p *Plan) refineStatus(n *Node) error {
 		}
 	}
 	c := n.Table.Column(s.Column)
-	s.mayLack = !c.NotNull && c.Default == "" && len(rows) == 0
+	s.mayLack = !c.NotNull && c.Default == ""
 	for _, row := range rows {
 		value, ok := row[s.Column]
 		s.mayLack, s.mayBeEmpty = s.mayLack || !ok, s.mayBeEmpty || ok && value == ""
@@ -201,9 +200,6 @@ func means(state string, v vocabulary) bool {
 	rest := besides(state, vocabularyOf("partially partial partly fully payment order status state"))
 	return len(rest) == 1 && v.has(rest[0])
 }
-
-// IsSettled reports whether the name of a state says that the amounts of its row are no longer open.
-func IsSettled(state string) bool { return means(state, slices.Concat(doneWords, halfDoneWords, endedWords)) }
 
 // counts returns the states in which a child has taken place.
 func (p *Plan) counts(n *Node) []string {

@@ -9,7 +9,8 @@ import (
 	"github.com/spexio/spex/internal/ingest/schema"
 )
 
-// maxHops is how far a child may be from the first table, without link tables. maxNodes bounds the tables that are guessed.
+// maxHops is how far a child may be from the first table, without link tables; payments and refunds may be one further. Beyond
+// maxNodes, a table is taken only if its name speaks for it.
 const maxHops, maxNodes = 2, 16
 
 var (
@@ -104,8 +105,10 @@ func isTime(c schema.Column) bool { return c.Kind == schema.Time || c.Kind == sc
 
 // timeOf takes no time without a zone: a wrong one would make steps late.
 func (p *Plan) timeOf(t *schema.Table) string {
-	if column, ok := p.chosen[flagTime][t]; ok {
-		return strings.TrimSuffix(column, None)
+	if column, ok := p.chosen[flagTime][t]; column == None {
+		return ""
+	} else if ok {
+		return column
 	}
 	for _, c := range t.Columns {
 		if c.Kind == schema.Time && c.NotNull && vocabularyOf("created inserted creation").in(c.Name) {
@@ -163,7 +166,7 @@ func (p *Plan) consider(parent *Node, t *schema.Table, k schema.ForeignKey) {
 	switch {
 	case why != "":
 	case forced && (n.Status != nil || n.Amount.Exists() || len(t.Key) > 0 && p.linked(n) == nil):
-	case parent.hops() >= maxHops && !forced, slices.ContainsFunc(parent.histories, func(h *History) bool { return h.Table == t }) && !telling:
+	case !forced && parent.hops() >= maxHops && (parent.hops() > maxHops || !moneyWords.ends(t.Name)), slices.ContainsFunc(parent.histories, func(h *History) bool { return h.Table == t }) && !telling:
 		return
 	case !forced && (isReferred && !telling || sharedWords.ends(t.Name) && n.Role != Line && p.linked(n) == nil ||
 		slices.ContainsFunc(besides(strings.Join(k.Columns, " "), words(parent.Table.Name)), pointerWords.has)):
@@ -179,7 +182,7 @@ func (p *Plan) consider(parent *Node, t *schema.Table, k schema.ForeignKey) {
 	default:
 		n.Role, n.Amount = Passage, Amount{}
 	}
-	if why == "" && !forced && n.Role != Passage && len(slices.DeleteFunc(slices.Clone(p.Nodes), func(o *Node) bool { return o.Role == Passage })) >= maxNodes {
+	if why == "" && !forced && !telling && n.Role != Passage && len(slices.DeleteFunc(slices.Clone(p.Nodes), func(o *Node) bool { return o.Role == Passage })) >= maxNodes {
 		why = fmt.Sprintf("the workflow has %d tables already", maxNodes)
 	}
 	if why != "" {
@@ -233,7 +236,9 @@ func (p *Plan) linked(n *Node) (other *schema.ForeignKey) {
 			other, keyed = &k, append(keyed, k.Columns...)
 		}
 	}
-	if slices.ContainsFunc(n.Table.Columns, func(c schema.Column) bool { return !slices.Contains(keyed, c.Name) && len(besides(c.Name, bookkeepingWords)) > 0 }) {
+	if slices.ContainsFunc(n.Table.Columns, func(c schema.Column) bool {
+		return !slices.Contains(keyed, c.Name) && len(besides(c.Name, bookkeepingWords)) > 0
+	}) {
 		return nil
 	}
 	return other

@@ -248,6 +248,9 @@ func (s *session) look(ctx context.Context, conn *pgconn.PgConn) error {
 		return err
 	}
 	s.gap = false
+	if s.Sampling != nil {
+		s.Sampling.Read()
+	}
 	s.Log.Info("following changes", "database", s.Database)
 	return s.follow(ctx, conn, span{slot: snap.slot})
 }

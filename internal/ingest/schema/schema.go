@@ -82,6 +82,7 @@ type Sample struct {
 // Sampling limits the existing rows that a source reads to those of some picks.
 type Sampling struct {
 	Picks []Pick
-	// Taken is called before the rows are put.
+	// Taken is called before the rows are put, and Read after that. Both are called again after an outage.
 	Taken func(Sample)
+	Read  func()
 }

@@ -53,6 +53,9 @@ type candidate struct {
 	limit float64
 	// old counts the instances of the sample that are old enough to break a deadline or a timeout.
 	old tally
+	// hint is set if it was not mined. doubts is that of Advice.
+	hint   *Hint
+	doubts func(Rule) bool
 }
 
 func newCandidate(f form, a *action, key *field, t tally) *candidate {
@@ -89,6 +92,11 @@ func gradeOf(support, broken int) grade {
 // grade lets a rule that compares values have one exception more: it hardly holds by chance, so that is likely a fault. Young instances
 // do not make up for old ones that break a deadline.
 func (c *candidate) grade() grade {
+	if c.hint != nil {
+		return c.hint.grade(c.Support, c.Broken)
+	} else if c.doubts != nil && c.doubts(c.Rule) {
+		return min(gradeOf(c.Support, c.Broken), nearly)
+	}
 	g, spare := gradeOf(c.Support, c.Broken), 0
 	if c.form == equalForm || c.form == boundForm || c.form == sameForm || c.form == balanceForm {
 		spare = 1

@@ -110,9 +110,10 @@ const repetition = 0.9
 // maxRanked bounds the candidates whose places depend on those before them.
 const maxRanked = 200
 
-// ranked sorts candidates, the strongest first.
+// ranked sorts candidates: the hints, and then the strongest first.
 func ranked(found []*candidate) (list []*candidate) {
-	found = slices.Clone(found)
+	isHint := func(c *candidate) bool { return c.hint != nil }
+	list, found = only(found, isHint, true), only(found, isHint, false)
 	slices.SortStableFunc(found, func(a, b *candidate) int {
 		return cmp.Or(cmp.Compare(b.grade(), a.grade()), cmp.Compare(b.strength(), a.strength()))
 	})
@@ -152,7 +153,7 @@ func choose(found []*candidate) (chosen []*candidate) {
 				with = append(with, f)
 			}
 		}
-		if c.grade() == holds && taken[isTimeout] < MaxProposed && len(with) <= spec.MaxDataFields {
+		if c.grade() == holds && (c.hint != nil || taken[isTimeout] < MaxProposed) && len(with) <= spec.MaxDataFields {
 			chosen, read = append(chosen, c), with
 			taken[isTimeout]++
 		}

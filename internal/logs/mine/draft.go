@@ -43,6 +43,8 @@ type Rule struct {
 	// State and Timeout are set for a timeout, whose Rule has only a name and a description.
 	State   string
 	Timeout time.Duration
+	// Hinted is set if it is one of Advice.Hints.
+	Hinted bool
 	// Says is the description without the support.
 	Says string
 	// Support counts the instances in which it held, and Broken those in which it did not.
@@ -78,6 +80,7 @@ type Seen struct {
 	Instance func(i int) Instance
 	// Notation says how times and amounts are written.
 	Notation eventlog.Notation
+	Advice   Advice
 	// Progress may be nil.
 	Progress *Progress
 	// mayHave, unless it is nil, is a quick test whether an instance has an action that passes a test.
@@ -92,13 +95,14 @@ type Progress struct{ Done, Total atomic.Int64 }
 // AddRules adds the rules and timeouts that held to a draft that has only transitions.
 func (d *Draft) AddRules(ctx context.Context, seen Seen) error {
 	s := newSample(d.Spec, seen)
-	found := s.candidates()
+	found := seen.Advice.advised(s.candidates(), s.fields)
 	c := checker{base: d.Spec, seen: seen, fields: s.fields}
 	found = c.acceptable(ranked(found))
+	d.Notes = append(d.Notes, seen.Advice.unfit(found)...)
 	if err := c.run(ctx, found, s.chosen); err != nil {
 		return err
 	}
-	found = slices.DeleteFunc(found, func(c *candidate) bool { return c.grade() == refuted })
+	found = withoutHinted(slices.DeleteFunc(found, func(c *candidate) bool { return c.grade() == refuted }))
 	proposed := choose(found)
 	if len(s.chosen) < seen.Count {
 		if err := c.run(ctx, proposed, nil); err != nil {
@@ -114,7 +118,7 @@ func (d *Draft) AddRules(ctx context.Context, seen Seen) error {
 		d.Notes = append(d.Notes, fmt.Sprintf("%s could not be checked to the end, such as %s", wording.Count(c.refused, "instance"), c.refusal))
 	}
 	others := slices.DeleteFunc(found, func(c *candidate) bool { return c.grade() == refuted || slices.Contains(proposed, c) })
-	return d.write(c.with, proposed, others)
+	return d.write(c.with, proposed, seen.Advice.shortened(others))
 }
 
 // candidates runs all finders.

@@ -26,6 +26,9 @@ var noPartOfName = regexp.MustCompile(`[^\pL\pN_]+`)
 
 // name gives a candidate a name that is not taken.
 func (c *candidate) name(taken map[string]bool) {
+	if c.hint != nil {
+		return
+	}
 	part := func(name string) string {
 		runes := []rune(strings.ToLower(noPartOfName.ReplaceAllString(name, "-")))
 		cut := string(runes[:min(len(runes), maxNameRunes)])
@@ -56,6 +59,8 @@ func (c *candidate) name(taken map[string]bool) {
 // describe sets the description, once the support is known.
 func (c *candidate) describe() {
 	switch n := len(c.Actions); {
+	case c.hint != nil:
+		c.Says = c.hint.Description + "."
 	case n == 0:
 		c.Says = strings.ReplaceAll(c.says, "%%", "%")
 	case n > maxDescribed:
@@ -63,7 +68,9 @@ func (c *candidate) describe() {
 	default:
 		c.Says = fmt.Sprintf(c.says, strings.ReplaceAll(plainList(c.Actions, "or"), "%%", "%"))
 	}
-	c.Description = c.Says + " " + c.Held()
+	if c.Description = c.Says; c.Support+c.Broken > 0 {
+		c.Description += " " + c.Held()
+	}
 }
 
 // Held returns the support as a sentence.

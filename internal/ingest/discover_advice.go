@@ -1,0 +1,83 @@
+package ingest
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/spec"
+)
+
+// Advice is what a caller of Discovery knows of the meaning of the steps. The zero value changes nothing.
+type Advice struct {
+	mine.Advice
+	// Stays, unless it is nil, returns the actions that keep the state, in the place of those that were seen. It gets the specification
+	// with its transitions, and how often each action was seen in each state. It may still change the rest of the advice.
+	Stays func(s *spec.Specification, seen map[string]map[string]int64) []spec.Stay
+}
+
+// adviseStays applies Advice.Stays. An action that any state allows cannot be new, so it no longer counts for the sureness.
+func (d *Discovery) adviseStays(s *spec.Specification) {
+	if d.Advice.Stays == nil {
+		return
+	}
+	s.Stays = nil
+	s.Stays = d.Advice.Stays(s, d.stays)
+	for _, stay := range s.Stays {
+		if len(stay.States) == 0 {
+			delete(d.stays, stay.Actions[0])
+		}
+	}
+}
+
+// HasStates reports whether an instance was seen, without which there is no draft.
+func (d *Discovery) HasStates() bool { return len(d.counts)+len(d.found) > 0 }
+
+// Entered returns how often each state was entered so far, by a beginning or a transition.
+func (d *Discovery) Entered() map[string]int64 {
+	entered := map[string]int64{}
+	for t, n := range d.counts {
+		entered[t.To] += n
+	}
+	return entered
+}
+
+// SeenOnce returns the transitions that only one step took, without beginnings.
+func (d *Discovery) SeenOnce() (rare []spec.Transition) {
+	for t, n := range d.counts {
+		if n == 1 && t.From != "" {
+			rare = append(rare, t)
+		}
+	}
+	slices.SortFunc(rare, func(a, b spec.Transition) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	return rare
+}
+
+// Trace adds the transitions of earlier lives, each a list of states in which "" stands for a gap. A record of lives may lack their first
+// states. So it tells where instances begin only if no step has, and only by the commonest of its first states.
+func (d *Discovery) Trace(lives [][]string) {
+	firsts := map[string]int64{}
+	var commonest string
+	for _, life := range lives {
+		for i, state := range life {
+			if spec.CheckState("", state) != nil {
+				continue
+			} else if i == 0 {
+				if firsts[state]++; firsts[state] > firsts[commonest] {
+					commonest = state
+				}
+			} else if spec.CheckState("", life[i-1]) == nil && spec.CheckAction("", state) == nil {
+				d.counts[spec.Transition{From: life[i-1], Action: state, To: state}]++
+				d.Steps++
+			}
+		}
+	}
+	for t := range d.counts {
+		if t.From == "" {
+			return
+		}
+	}
+	if commonest != "" {
+		d.counts[spec.Transition{To: commonest}] = firsts[commonest]
+	}
+}

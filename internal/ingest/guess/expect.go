@@ -1,0 +1,168 @@
+package guess
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/spec"
+)
+
+// enoughSeen is how many instances must show a thing before its absence counts.
+const enoughSeen = 30
+
+var (
+	paidWords   = vocabularyOf("paid settled captured")
+	partWords   = vocabularyOf("partially partial partly")
+	failedWords = vocabularyOf("failed rejected declined")
+	endedWords  = slices.Concat(failedWords, vocabularyOf("cancelled canceled expired voided void"))
+	// closedWords name the states in which amounts are no longer open.
+	closedWords = slices.Concat(doneWords, halfDoneWords, endedWords, vocabularyOf("closed archived returned placed"))
+)
+
+// A Stay is an action that keeps the state of an instance.
+type Stay struct {
+	Action string
+	// Of has the rows that it stands for.
+	Of *Node
+	// Means says what has happened, and Never that it does not. Neither has a full stop.
+	Means, Never string
+	kind         stayKind
+}
+
+type stayKind uint8
+
+const (
+	bookkeeping stayKind = iota
+	edit
+	correction
+	event
+)
+
+// IsEvent reports whether the action is something that happens in the workflow, and not a way to keep its amounts.
+func (s Stay) IsEvent() bool { return s.kind == event }
+
+// Stays returns the actions that the mapping has for the instances of a node, besides their changes of state.
+func (p *Plan) Stays(n *Node) (stays []Stay) {
+	if column := "the column " + n.Amount.String(); n.Amount.Exists() {
+		if len(n.Amount.Columns) > 1 {
+			column = "the amount " + n.Amount.String()
+		}
+		stays = append(stays, Stay{ChangeAmount, n, column + " gets a value", "", bookkeeping},
+			Stay{EditAmount, n, column + " changes, and the state does not", "T" + column[1:] + " changes only together with the state", edit})
+	}
+	for _, child := range p.children(n) {
+		table := child.Table.Name
+		if child.Role == Line {
+			stays = append(stays, Stay{child.Action(), child, "the amount of " + table + " changes", "The amount of " + table + " never changes", edit})
+		} else if stays = append(stays, Stay{child.Action(), child, "a row of " + table + " counts", "", event}); child.isMoney() {
+			stays = append(stays, Stay{child.Correction(), child, "a row of " + table + " that has counted is changed or deleted",
+				"No row of " + table + " is changed or deleted once it has counted", correction})
+		}
+	}
+	return stays
+}
+
+// children returns the nodes whose rows are steps of a node.
+func (p *Plan) children(n *Node) []*Node {
+	return slices.DeleteFunc(slices.Clone(p.Nodes), func(o *Node) bool { return o.Role == Passage || o.Owner() != n })
+}
+
+// Seen is what is known of the instances of a node.
+type Seen struct {
+	States      []string
+	Transitions []spec.Transition
+	// Entered counts how often each state was entered while the rows were watched, and Stays how often each action happened in each state.
+	Entered map[string]int64
+	Stays   map[string]map[string]int64
+}
+
+// Allowed returns the states that are to allow a Stay. A short watch shows little, so a state forbids it only if many instances, the
+// transitions or its name speak for that. ofRows is about the instances of s.Of, if it has any.
+func (p *Plan) Allowed(s Stay, seen, ofRows Seen) []string {
+	var times int64
+	for _, n := range seen.Stays[s.Action] {
+		times += n
+	}
+	return slices.DeleteFunc(slices.Clone(seen.States), func(state string) bool {
+		switch {
+		case s.kind == bookkeeping, seen.Stays[s.Action][state] > 0:
+			return false
+		case s.kind == event && s.Of.isRefund():
+			return times >= enoughSeen || means(state, failedWords)
+		case s.kind == event:
+			return times >= enoughSeen || means(state, endedWords)
+		case s.kind == correction && times == 0 && p.takesBack(s.Of, ofRows):
+			return false
+		}
+		entered := seen.Entered[state]
+		return entered >= enoughSeen || times >= enoughSeen && 3*entered >= enoughSeen || means(state, closedWords) || seen.isFinal(state)
+	})
+}
+
+func (s Seen) isFinal(state string) bool {
+	return slices.ContainsFunc(s.Transitions, func(t spec.Transition) bool { return t.To == state && t.From != state && t.Action != spec.Internal }) &&
+		!slices.ContainsFunc(s.Transitions, func(t spec.Transition) bool { return t.From == state && t.To != state })
+}
+
+// takesBack reports whether rows are known to stop counting.
+func (p *Plan) takesBack(n *Node, seen Seen) bool {
+	for _, row := range p.sample.Rows[n.Table] {
+		if mark := row[n.Deleted]; mark != "" && mark != "false" {
+			return true
+		}
+	}
+	return slices.ContainsFunc(seen.Transitions, func(t spec.Transition) bool {
+		return slices.Contains(n.Counts, t.From) && !slices.Contains(n.Counts, t.To)
+	})
+}
+
+// A Rule is one that the tables suggest. Its description has no full stop.
+type Rule struct {
+	spec.Rule
+	// Needs is in how many instances it must have held, and it may have been broken in one of OneIn.
+	Needs, OneIn int
+}
+
+// Rules returns the rules that a careful person would expect of the amounts of a node, to which transitions lead into some states.
+func (p *Plan) Rules(n *Node, states []string) (rules []Rule) {
+	sum := func(action string) string { return field("sum", action) + ".amount" }
+	money := slices.DeleteFunc(p.children(n), func(o *Node) bool { return !o.isMoney() })
+	for _, child := range money {
+		r := Rule{Rule: spec.Rule{Name: child.Name + "-covered", Actions: []string{child.Action()}}, OneIn: 25}
+		taken, bound, what := fmt.Sprintf("%s - %s + data.amount", sum(child.Action()), sum(child.Correction())), sum(ChangeAmount), n.Amount.String()
+		var sums, tables []string // of the money that goes the other way
+		for _, o := range money {
+			if o.isRefund() != child.isRefund() && moneyWords.ends(o.Table.Name) && (o == child.Parent || !slices.Contains(money, child.Parent) || o.isRefund()) {
+				sums, tables = append(sums, sum(o.Action())), append(tables, o.Table.Name)
+			}
+		}
+		switch those := "those of " + strings.Join(tables, " and "); {
+		case child.isRefund() && len(sums) > 0:
+			bound, what = strings.Join(sums, " + "), those
+		case !n.Amount.Exists():
+			bound = ""
+		case len(sums) > 0:
+			bound, what = bound+" + "+strings.Join(sums, " + "), what+" plus "+those
+		}
+		if child.isRefund() {
+			r.OneIn = 5 // its exceptions are faults, however many
+		} else if !n.Amount.Plain || !moneyWords.ends(child.Table.Name) {
+			r.Needs = 10
+		}
+		if r.Require, r.Description = taken+" <= "+bound, fmt.Sprintf("The amounts of %s never add up to more than %s", child.Table.Name, what); bound != "" {
+			rules = append(rules, r)
+		}
+		paid := slices.DeleteFunc(slices.Clone(states), func(state string) bool { return !means(state, paidWords) || partWords.in(state) })
+		if len(paid) > 0 && n.Amount.Exists() && !child.isRefund() && moneyWords.ends(child.Table.Name) {
+			rules = append(rules, Rule{Needs: 10, OneIn: 50, Rule: spec.Rule{
+				Name: child.Name + "-complete", Actions: paid, Require: sum(child.Action()) + " - " + sum(child.Correction()) + " >= " + sum(ChangeAmount),
+				Description: fmt.Sprintf("At %s, the amounts of %s cover %s", strings.Join(paid, " or "), child.Table.Name, n.Amount),
+			}})
+		}
+		rules = append(rules, Rule{Needs: 10, OneIn: 100, Rule: spec.Rule{
+			Name: child.Name + "-not-negative", Actions: r.Actions, Require: "data.amount >= 0", Description: "No amount of " + child.Table.Name + " is negative",
+		}})
+	}
+	return rules
+}

@@ -1,0 +1,94 @@
+package mine
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/spec"
+)
+
+// Advice is what a caller knows of the meaning of the steps. The zero value changes nothing.
+type Advice struct {
+	Hints []Hint
+	// Ignored has the actions for which no rule is mined.
+	Ignored []string
+	// Drops and Doubts may be nil. They say which mined rules are left out, and which are only comments. With Doubts, few comments are written.
+	Drops, Doubts func(Rule) bool
+}
+
+// A Hint is a rule that is expected, and so needs less evidence. Its description has no full stop.
+type Hint struct {
+	spec.Rule
+	// Numbers has the fields that it reads.
+	Numbers []string
+	// It is proposed if it held in Needs instances, and at most one in OneIn broke it. Any hint that is broken is at least a comment.
+	Needs, OneIn int
+}
+
+// maxDoubted bounds the mined rules that stand as comments, with Advice.Doubts.
+const maxDoubted = 4
+
+var hintForm = form{name: "expected"}
+
+// advised returns the hints, and the mined candidates that the advice leaves.
+func (a Advice) advised(mined []*candidate, known fields) (list []*candidate) {
+	for _, h := range a.Hints {
+		c := &candidate{form: hintForm, hint: &h, Rule: Rule{Rule: h.Rule, Hinted: true}, totals: strings.Contains(h.Require, "sum")}
+		for _, name := range h.Numbers {
+			if known[name] == nil {
+				known[name] = &field{name: name, kind: numberType}
+			}
+			c.fields = append(c.fields, known[name])
+		}
+		list = append(list, c)
+	}
+	isIgnored := func(action string) bool { return slices.Contains(a.Ignored, action) }
+	for _, c := range mined {
+		had := len(c.Actions)
+		if c.Actions = slices.DeleteFunc(c.Actions, isIgnored); (had == 0 || len(c.Actions) > 0) && (a.Drops == nil || !a.Drops(c.Rule)) {
+			c.doubts, list = a.Doubts, append(list, c)
+		}
+	}
+	return list
+}
+
+// grade is that of a hint with a support.
+func (h *Hint) grade(support, broken int) grade {
+	switch {
+	case support >= h.Needs && broken*h.OneIn <= support+broken:
+		return holds
+	case broken > 0:
+		return nearly
+	}
+	return refuted
+}
+
+// unfit returns a note for each hint that is not among some candidates.
+func (a Advice) unfit(list []*candidate) (notes []string) {
+	for _, h := range a.Hints {
+		if !slices.ContainsFunc(list, func(c *candidate) bool { return c.hint != nil && c.Name == h.Name }) {
+			notes = append(notes, "the rule "+h.Name+" is left out, since the specification cannot have it")
+		}
+	}
+	return notes
+}
+
+// withoutHinted removes the mined bounds of the actions that a hint bounds.
+func withoutHinted(found []*candidate) []*candidate {
+	return slices.DeleteFunc(slices.Clone(found), func(c *candidate) bool {
+		return c.form == boundForm && slices.ContainsFunc(found, func(h *candidate) bool {
+			return h.hint != nil && h.totals && h.grade() == holds && slices.Equal(h.Actions, c.Actions)
+		})
+	})
+}
+
+// shortened bounds the comments.
+func (a Advice) shortened(others []*candidate) []*candidate {
+	mined := 0
+	return slices.DeleteFunc(others, func(c *candidate) bool {
+		if c.hint == nil {
+			mined++
+		}
+		return a.Doubts != nil && c.hint == nil && mined > maxDoubted
+	})
+}
