@@ -56,10 +56,12 @@ type candidate struct {
 	// hint is set if it was not mined. doubts is that of Advice.
 	hint   *Hint
 	doubts func(Rule) bool
+	// trimmed is that of its action.
+	trimmed bool
 }
 
 func newCandidate(f form, a *action, key *field, t tally) *candidate {
-	c := &candidate{form: f, Rule: Rule{Rule: spec.Rule{Actions: []string{a.name}}, Support: t.seen - t.broken, Broken: t.broken}}
+	c := &candidate{form: f, Rule: Rule{Rule: spec.Rule{Actions: []string{a.name}}, Support: t.seen - t.broken, Broken: t.broken, Sampled: a.trimmed}, trimmed: a.trimmed}
 	if key != nil {
 		c.Per, c.fields = []string{key.name}, []*field{key}
 	}
@@ -101,9 +103,9 @@ func (c *candidate) grade() grade {
 	if c.form == equalForm || c.form == boundForm || c.form == sameForm || c.form == balanceForm {
 		spare = 1
 	}
-	tooMany := func(seen, broken int) bool {
+	tooMany := func(seen, broken int, sampled bool) bool {
 		most := seen/holdsShare + spare
-		if c.Sampled { // a sample may have more than its share, by two standard deviations
+		if sampled { // a sample may have more than its share, by two standard deviations
 			most += int(2 * math.Sqrt(float64(most)))
 		}
 		return broken > most
@@ -111,7 +113,7 @@ func (c *candidate) grade() grade {
 	switch {
 	case g == refuted:
 		return refuted
-	case tooMany(c.Support+c.Broken, c.Broken), tooMany(c.old.seen, c.old.broken):
+	case tooMany(c.Support+c.Broken, c.Broken, c.Sampled), tooMany(c.old.seen, c.old.broken, c.Sampled || c.trimmed):
 		return nearly
 	}
 	return holds

@@ -68,6 +68,28 @@ func (s *sample) timeoutsImply(c *candidate, timeouts map[string]float64) bool {
 	return true
 }
 
+// impliedTimeouts returns the timeouts among the proposed whose state is entered only with a deadline that is no longer, and is met only
+// by leaving. Not so if instances are adopted, which have timeouts but no deadlines.
+func (s *sample) impliedTimeouts(proposed []*candidate) (implied []*candidate) {
+	if slices.ContainsFunc(s.instances, func(in *instance) bool { return in.adopted }) {
+		return nil
+	}
+	for _, t := range proposed {
+		if t.form == timeoutForm && t.State != s.initial && slices.ContainsFunc(proposed, func(c *candidate) bool {
+			covers := c.form == deadlineForm && c.Per == nil && c.opens == nil && c.limit <= t.Timeout.Seconds()
+			for action, ways := range s.byAction {
+				covers = covers && !slices.ContainsFunc(ways, func(w spec.Transition) bool {
+					return w.To == t.State && (w.From != w.To && action != c.Actions[0] || slices.Contains(c.Expect, action))
+				})
+			}
+			return covers
+		}) {
+			implied = append(implied, t)
+		}
+	}
+	return implied
+}
+
 // unified gives the equality of a field the longer formula that it has at another action, if the further sum is always 0 here.
 // Then both are one rule.
 func (s *sample) unified(found []*candidate) []*candidate {

@@ -26,7 +26,7 @@ func (c *condition) holds(in *instance, st *step) bool {
 	return in.meta.get(c.field).text == c.value
 }
 
-// expectation says that one of some actions follows another one.
+// expectation says that one action, or one of two, follows another one.
 type expectation struct {
 	action *action
 	expect []*action
@@ -40,12 +40,12 @@ type expectation struct {
 
 // waits opens and closes deadlines as Spex does.
 func (e *expectation) waits() (waits []wait) {
-	open := map[string]int{}
+	open, first, last := map[string]int{}, e.expect[0], e.expect[len(e.expect)-1]
 	for n, in := range e.action.instances {
 		clear(open)
 		for i := range in.steps {
 			st := &in.steps[i]
-			closes := slices.Contains(e.expect, st.action)
+			closes := st.action == first || st.action == last
 			if !closes && st.action != e.action {
 				continue
 			}

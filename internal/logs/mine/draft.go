@@ -110,6 +110,9 @@ func (d *Draft) AddRules(ctx context.Context, seen Seen) error {
 		}
 		proposed = ranked(slices.DeleteFunc(proposed, func(c *candidate) bool { return c.grade() != holds }))
 	}
+	implied := s.impliedTimeouts(proposed)
+	isImplied := func(c *candidate) bool { return slices.Contains(implied, c) }
+	found, proposed = slices.DeleteFunc(found, isImplied), slices.DeleteFunc(proposed, isImplied)
 	d.Instances = seen.Count
 	if seen.Count < MinSupport {
 		d.Notes = append(d.Notes, fmt.Sprintf("a rule needs %d instances, and there are only %d", MinSupport, seen.Count))

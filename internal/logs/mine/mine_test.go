@@ -262,6 +262,16 @@ func TestImpliedRulesAreLeftOut(t *testing.T) {
 	has(t, everything(d), "b: count.a > 0", "c: count.b > 0", "-c: count.a", "-close: count.b", "-count.open", "-count.close", "-a: c within")
 }
 
+func TestDeadlineReplacesTheTimeoutThatItImplies(t *testing.T) {
+	d := mined(t, logOf(100, "none", func(s *story) {
+		if s.step("order", "ordered", 0); s.n%5 == 0 {
+			s.step("hold", "held", 50*time.Minute)
+		}
+		s.step("ship", "shipped", 0)
+	}))
+	has(t, everything(d), "order: ship within 3h", "-in ordered")
+}
+
 func TestTooManyExceptionsMakeAComment(t *testing.T) {
 	d := mined(t, logOf(100, "none", func(s *story) {
 		s.step("open", "open", 0)
@@ -292,6 +302,16 @@ func TestLargeLog(t *testing.T) {
 	has(t, d.Rules, "pay: data.amount == meta.limit !c1 !c501 !c1001 !c1501 !c2001 !c2501", "refund: count.refund == 0")
 	if r := d.Rules[0]; r.Support != cases-6 || r.Sampled {
 		t.Errorf("%+v", r)
+	}
+}
+
+// The sample must not be used up by the first few.
+func TestLongCases(t *testing.T) {
+	s := (&sample{}).pick(Seen{Count: 50, Instance: func(int) Instance {
+		return Instance{Plan: logcheck.Plan{Steps: make([]logcheck.Step, sampleSteps/10)}}
+	}})
+	if len(s) != 50 {
+		t.Errorf("the sample has %d of 50", len(s))
 	}
 }
 

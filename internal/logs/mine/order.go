@@ -114,6 +114,8 @@ func (s *sample) earlierSteps() (found []*candidate) {
 				return slices.ContainsFunc(s.actions, func(c *action) bool {
 					if !sure(a, c) || !sure(c, b) || !c.hasKey(key) {
 						return false
+					} else if key == nil {
+						return true
 					}
 					first, second := follows(c, b, key), follows(a, c, key)
 					return first.grade() == holds && second.grade() == holds

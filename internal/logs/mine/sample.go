@@ -13,8 +13,11 @@ import (
 )
 
 const (
-	// sampleInstances is how many instances with an action the search reads, and sampleSteps how many steps it reads in all.
-	sampleInstances, sampleSteps = 2000, 150_000
+	// A sample has sampleInstances with each action. Once it has a third of sampleSteps, only actions with under fewInstances get more.
+	sampleInstances, fewInstances, sampleSteps = 2000, 200, 150_000
+	// firstSteps bounds what the finders read of one instance. searchSteps is shared among the actions, whose finders each read
+	// their instances many times.
+	firstSteps, searchSteps = 1000, 300_000
 	// maxKeys bounds the fields that are tried as the key of an action.
 	maxKeys = 4
 )
@@ -60,8 +63,9 @@ type step struct {
 
 type action struct {
 	name string
-	// instances are those that have the action.
+	// instances are those that have the action. trimmed is set if the sample has more.
 	instances []*instance
+	trimmed   bool
 	// fields has those that nearly all its steps have, by name, and keys those of them that may tell its steps apart.
 	fields, keys []*field
 }
@@ -106,6 +110,7 @@ func newSample(base *spec.Specification, seen Seen) *sample {
 	}
 	s.meta = common(metas, len(s.instances))
 	for _, a := range s.actions {
+		a.trim(searchSteps / len(s.actions))
 		a.findFields()
 	}
 	return s
@@ -115,7 +120,9 @@ func newSample(base *spec.Specification, seen Seen) *sample {
 func (s *sample) pick(seen Seen) (picked []Instance) {
 	have, steps := map[string]int{}, 0
 	var names []string
-	needed := func(name string) bool { return have[name] < sampleInstances }
+	needed := func(name string) bool {
+		return have[name] < fewInstances || have[name] < sampleInstances && steps < sampleSteps/3
+	}
 	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(seen.Count) {
 		if steps >= sampleSteps {
 			break
@@ -134,7 +141,7 @@ func (s *sample) pick(seen Seen) (picked []Instance) {
 		if !slices.ContainsFunc(names, needed) {
 			continue
 		}
-		steps += len(names)
+		steps += min(len(names), firstSteps)
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
 			have[name]++
@@ -167,7 +174,7 @@ func (s *sample) add(seen *Instance, actions map[string]*action) {
 	}
 	before := in.begin
 	for i, st := range seen.Steps {
-		if st.From != "" {
+		if st.From != "" || i == firstSteps {
 			in.until = before
 			break
 		}
@@ -190,6 +197,25 @@ func (a *action) each(visit func(n int, in *instance, st *step)) {
 					visit(n, in, &steps[i])
 				}
 			}
+		}
+	}
+}
+
+// trim keeps instances with about so many steps, but at least fewInstances. Those that have the action only in their past come last.
+func (a *action) trim(steps int) {
+	var live, past []*instance
+	for _, in := range a.instances {
+		if slices.ContainsFunc(in.steps, func(st step) bool { return st.action == a }) {
+			live = append(live, in)
+		} else {
+			past = append(past, in)
+		}
+	}
+	a.instances = append(live, past...)
+	for n, in := range a.instances {
+		if steps -= len(in.past) + len(in.steps); steps < 0 && n >= fewInstances {
+			a.instances, a.trimmed = a.instances[:n], true
+			break
 		}
 	}
 }

@@ -42,10 +42,12 @@ type table struct {
 	instance []int
 	past     []bool
 	terms    []*term
+	// places has for each action the places of its sums among all sums.
+	places map[*action][]int
 }
 
 func (s *sample) tableOf(a *action, key *field) *table {
-	t := &table{action: a, key: key}
+	t := &table{action: a, key: key, places: map[*action][]int{}}
 	add := func(root string, of *action, fields []*field) {
 		for _, f := range fields {
 			if f.isAmount() && f != key {
@@ -63,6 +65,9 @@ func (s *sample) tableOf(a *action, key *field) *table {
 		if b != a && b.hasKey(key) && len(t.terms)-first < maxSums {
 			add("sum", b, b.fields)
 		}
+	}
+	for i, sum := range t.terms[first:] {
+		t.places[sum.action] = append(t.places[sum.action], i)
 	}
 	if len(t.terms) > first {
 		for n, in := range a.instances {
@@ -83,10 +88,8 @@ func (t *table) addRows(n int, in *instance, first int) {
 		return byKey[key]
 	}
 	count := func(st *step) {
-		for i, sum := range sums {
-			if sum.action == st.action {
-				totals(st)[i] += st.data.get(sum.field).n
-			}
+		for _, i := range t.places[st.action] {
+			totals(st)[i] += st.data.get(sums[i].field).n
 		}
 	}
 	row := func(st *step, past bool) {
