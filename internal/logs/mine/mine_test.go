@@ -305,6 +305,17 @@ func TestLargeLog(t *testing.T) {
 	}
 }
 
+// Few cases repeat the step, and so one clerk seldom takes it twice.
+func TestChanceMakesNoRule(t *testing.T) {
+	d := mined(t, logOf(400, "clerk fee", func(s *story) {
+		for range 1 + s.IntN(5)/4 {
+			s.step("look", "open", time.Hour, "clerk", fmt.Sprint("u", s.IntN(40)), "fee", s.IntN(50))
+		}
+		s.step("decide", "done", time.Hour, "clerk", fmt.Sprint("u", s.IntN(40)), "fee", s.IntN(50))
+	}))
+	has(t, everything(d), "- per ", "-sum.", "-last.")
+}
+
 // The sample must not be used up by the first few.
 func TestLongCases(t *testing.T) {
 	s := (&sample{}).pick(Seen{Count: 50, Instance: func(int) Instance {

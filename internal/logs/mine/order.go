@@ -40,10 +40,12 @@ func (s *sample) once(a *action) (found []*candidate) {
 			for _, n := range all {
 				alike += n * (n - 1)
 			}
-			// Either the key names a thing, or its values would often have met in one instance.
-			if float64(pairs)*float64(alike)/float64(steps)/float64(steps) >= beyondChance {
+			// Either its values would often have met in one instance, or each names a thing of its own. One such key is enough.
+			expected := float64(pairs) * float64(alike) / float64(steps) / float64(steps)
+			names := 2*len(all) > steps && (key.kind == textType || key.identifies()) && !s.namesEvents(key)
+			if expected >= float64(max(beyondChance, 4*t.broken)) {
 				c.form, key.ordinal = oncePerForm, key.kind == numberType
-			} else if weak := slices.ContainsFunc(found, func(o *candidate) bool { return o.form == onceForm && o.Per != nil }); key.kind != textType && !key.identifies() || s.namesEvents(key) || weak {
+			} else if !names || slices.ContainsFunc(found, func(o *candidate) bool { return o.form == onceForm && o.Per != nil }) {
 				continue
 			}
 			c.about, c.says = key.name, "An instance has at most one %s for each "+plain(key.name)+"."

@@ -82,7 +82,7 @@ func discoverSpec(c *cobra.Command, a *cli.App, path, out string, f logfile.Flag
 	var read atomic.Bool
 	o.Read = func() {
 		read.Store(true)
-		debug.SetGCPercent(4 * logfile.GCPercent) // the table is gone, and the judge makes much garbage
+		debug.SetGCPercent(3 * logfile.GCPercent) // the table is gone, and the judge makes much garbage
 	}
 	progress := a.StartProgress(func() string {
 		if !read.Load() {
