@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// shopSQL has the habits of real applications: a total that grows in the cart, a payment that gets its order late, a soft delete, a
-// status in a lookup table, a link table, and a history.
+// shopSQL has the habits of real applications: a total that grows in the cart and is lost at a cancellation, a payment that gets its
+// order late, a soft delete, a status in a lookup table, a link table, and a history.
 const shopSQL = `
 create type payment_status as enum ('created', 'settled', 'declined');
 create table "order" (id bigserial primary key, state text not null default 'cart', goods numeric not null default 0, "shippingCost" numeric, total_items int);
@@ -58,6 +58,7 @@ begin
     call move(o, 'shipped'); commit;
     if o % 10 = 3 then insert into refunds (payment_id, amount) values (p, 10), (p, 5); end if;
     if o % 10 = 4 and returns then call move(o, 'returned'); end if;
+    if o % 10 = 6 then call move(o, 'cancelled'); update "order" set goods = 0 where id = o; end if;
     commit;
   end loop;
 end $$`
@@ -95,7 +96,7 @@ func TestAttach(t *testing.T) {
 	watch.end(syscall.SIGINT)
 	d.sql(`delete from "order" where id = 0`)
 	overRefunded := "payment-" + d.sql(`select id from payments where "orderId" = 13`)[0][0]
-	expectParts(t, watch.output(), "goods+shippingCost", "order_history", "left out: users", "Rows that break a proposed rule\n  "+overRefunded, "1 row could not be mapped")
+	expectParts(t, watch.output(), "goods+shippingCost", "payment-covered: ", "order_history", "left out: users", "Rows that break a proposed rule\n  "+overRefunded, "1 row could not be mapped")
 	if slots := d.sql("select 1 from pg_replication_slots where not temporary"); len(slots) > 0 {
 		t.Error("a slot is left")
 	}
@@ -130,7 +131,7 @@ func TestAttach(t *testing.T) {
 	if got := slices.Sorted(maps.Keys(flagged)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("flagged %v\nwant %v\n%s", got, want, run(0, "spex deviations"))
 	}
-	if out := run(0, "spex deviations"); strings.Contains(out, `covered" is unchecked`) || strings.Contains(ingest.output(), "bad record") {
+	if out := run(0, "spex deviations"); strings.Contains(out, `"refund-covered" is unchecked`) || strings.Contains(ingest.output(), "bad record") {
 		t.Errorf("not all was checked:\n%s\n%s", out, ingest.output())
 	}
 

@@ -163,6 +163,7 @@ func (w *Watch) spec(ctx context.Context, s *watched, seen map[*guess.Node]guess
 			own.States = slices.DeleteFunc(own.States, func(state string) bool { return state == def.InitialState && entered[state] == 0 }) // no row has it
 		}
 		seen[s.Node] = own
+		s.AddStates(own.States)
 		for _, r := range w.plan.Rules(s.Node, def.Actions()) {
 			d.Advice.Hints = append(d.Advice.Hints, mine.Hint{Rule: r.Rule, Numbers: []string{"amount"}, Needs: r.Needs, OneIn: r.OneIn})
 		}

@@ -1,7 +1,10 @@
 package guess
 
 import (
+	"cmp"
+	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +19,8 @@ var (
 	totalWords  = vocabularyOf("total amount grandtotal")
 	amountWords = vocabularyOf("subtotal price sum cost fee cent value principal shipping postage tax")
 	// neutralWords do not change what an amount is of.
-	neutralWords = vocabularyOf("grand cent minor in gross with incl including unit")
+	neutralWords = vocabularyOf("grand cent minor in unit")
+	withTax      = regexp.MustCompile(`gross|(with|incl|including)_(tax|vat)`)
 	// Columns with countWords are no money, and those with mirrorWords follow the payments.
 	countWords  = vocabularyOf("id count quantity qty rate percent percentage weight number item attempt time second ms byte size page")
 	mirrorWords = vocabularyOf("paid payment received captured charged refunded due outstanding remaining balance authorized")
@@ -32,6 +36,8 @@ type Amount struct {
 
 	// candidates has the columns that may be money, the likeliest first. It is empty if an option has chosen.
 	candidates []string
+	// voidIn has the states in which it may no longer be what was paid. It is nil if the table has no payments.
+	voidIn map[string]bool
 }
 
 // Exists reports whether the table has an amount.
@@ -76,7 +82,7 @@ func (p *Plan) amount(t *schema.Table, isLine bool) (a Amount) {
 	own := vocabulary(words(t.Name))
 	// doubt is 0 for "total" and for "amount_cents", and grows with each word that narrows it.
 	doubt := func(name string) int {
-		n := 2 * len(besides(strings.ReplaceAll(plain(name), "with_tax", ""), totalWords, neutralWords, own))
+		n := 2 * len(besides(withTax.ReplaceAllString(plain(name), ""), totalWords, neutralWords, own))
 		if !totalWords.in(name) && !(vocabulary{"price", "subtotal"}).in(name) {
 			n++
 		}
@@ -89,9 +95,14 @@ func (p *Plan) amount(t *schema.Table, isLine bool) (a Amount) {
 	isNamed := func(name string) bool { return totalWords.in(name) || amountWords.in(name) }
 	a.candidates = slices.DeleteFunc(slices.Clone(numbers), func(name string) bool { return !isNamed(name) })
 	if len(a.candidates) == 0 {
+		if quantity := quantityOf(t); isLine && quantity != "" {
+			a.Columns = []string{quantity}
+		}
 		return a
 	}
-	slices.SortStableFunc(a.candidates, func(x, y string) int { return doubt(x) - doubt(y) })
+	slices.SortStableFunc(a.candidates, func(x, y string) int {
+		return cmp.Or(doubt(x)-doubt(y), len(withTax.FindString(plain(y)))-len(withTax.FindString(plain(x))))
+	})
 	best := a.candidates[0]
 	a.Columns, a.Plain = []string{best}, doubt(best) == 0
 	price := slices.IndexFunc(a.candidates, func(name string) bool {
@@ -153,6 +164,29 @@ func (p *Plan) refineAmount(n *Node) {
 			if matches > best && 2*matches > len(paid) {
 				best, n.Amount.Columns, n.Amount.Plain = matches, a.Columns, true
 			}
+		}
+		p.findVoid(n, paid)
+	}
+}
+
+// findVoid looks at the rows that were paid and then called off, since some programs set their amounts to 0.
+func (p *Plan) findVoid(n *Node, paid map[string]float64) {
+	if n.Amount.voidIn == nil {
+		n.Amount.voidIn = map[string]bool{}
+	}
+	for _, row := range p.sample.Rows[n.Table] {
+		if state, sum := n.Status.stateOf(row[n.Status.Column]), paid[valuesOf(row, n.Table.Key)]; sum != 0 && means(state, undoneWords) {
+			n.Amount.voidIn[state] = n.Amount.voidIn[state] || n.Amount.of(row) < sum-1e-6
+		}
+	}
+	n.AddStates(slices.Collect(maps.Keys(p.states(n))))
+}
+
+// AddStates takes states that the sample may have lacked.
+func (n *Node) AddStates(states []string) {
+	for _, state := range states {
+		if _, known := n.Amount.voidIn[state]; !known && n.Amount.voidIn != nil && means(state, undoneWords) {
+			n.Amount.voidIn[state] = true
 		}
 	}
 }

@@ -16,6 +16,7 @@ var (
 	partWords   = vocabularyOf("partially partial partly")
 	failedWords = vocabularyOf("failed rejected declined")
 	endedWords  = slices.Concat(failedWords, vocabularyOf("cancelled canceled expired voided void"))
+	undoneWords = vocabularyOf("cancelled canceled voided void refunded returned")
 	// closedWords name the states in which amounts are no longer open.
 	closedWords = slices.Concat(doneWords, halfDoneWords, endedWords, vocabularyOf("closed archived returned placed"))
 )
@@ -96,6 +97,9 @@ func (p *Plan) Allowed(s Stay, seen, ofRows Seen) []string {
 			return false
 		}
 		entered := seen.Entered[state]
+		if s.Of.Role == Line && s.Action != EditAmount && times == 0 { // a table that is seldom used
+			entered = 0
+		}
 		return entered >= enoughSeen || times >= enoughSeen && 3*entered >= enoughSeen || means(state, closedWords) || seen.isFinal(state)
 	})
 }

@@ -23,6 +23,7 @@ func TestAStateForbidsOnlyWithAReason(t *testing.T) {
 		{action: EditAmount, want: "cart review"}, // 7 is final
 		{action: EditAmount, entered: map[string]int64{"cart": 30, "review": 29}, times: map[string]int64{"paid": 1}, want: "review paid"},
 		{action: "change_line_item", entered: map[string]int64{"review": 10}, times: map[string]int64{"cart": 30}, want: "cart"},
+		{action: "change_line_item", entered: map[string]int64{"cart": 99}, want: "cart review"},
 		{action: "add_payment", times: map[string]int64{"review": 29}, want: "cart review paid 7"},
 		{action: "add_payment", times: map[string]int64{"review": 29, "cancelled": 1}, want: "review cancelled"},
 		{action: "correct_payment", want: "cart review"},

@@ -163,13 +163,15 @@ shop_historicalorder: id status:text *history_id history_date:time
 + 1 paid 10; 1 draft 8; 1 fulfilled 11; 1 draft 9
 shop_order_tags: *id order_id>shop_order tag_id>shop_tag
 shop_tag: *id name:text
+shop_orderitem: *id order_id>shop_order qty
 shop_payout: *id order_id>shop_order amount:decimal created:time`, want: `
 shop_order status=status amount=total_gross_amount history=shop_historicalorder[[draft paid fulfilled]]
+shop_orderitem line of shop_order amount=qty
 shop_payout event of shop_order amount=amount time=created
 without shop_tag`},
 		"TypeORM": {tables: `
 order: *id state:text subTotal subTotalWithTax shipping shippingWithTax
-+ 1 Shipped 100 120 10 12; 2 PaymentSettled 200 240 10 12
++ 1 Shipped 100 120 12 12; 2 PaymentSettled 200 240 12 12; 3 Cancelled 0 0 0 0; 4 Refunded 10 12 0 0
 history_entry: *id type:text data:text orderId>order?
 + 1 ORDER_STATE {"from":"Created","to":"PaymentSettled"} 1; 2 PAYMENT_STATE {"from":"Created","to":"Settled"} 1; 3 ORDER_STATE {"from":"Packed","to":"Shipped"} 1
 order_fulfillments_fulfillment: *orderId>order *fulfillmentId>fulfillment
@@ -178,7 +180,7 @@ fulfillment: *id state:text
 order_channels_channel: *orderId>order *channelId>channel
 channel: *id status:text
 payment: *id amount state:text orderId>order?
-+ 1 132 Settled 1; 2 252 Settled 2
++ 1 132 Settled 1; 2 252 Settled 2; 3 99 Settled 3; 4 12 Settled 4
 refund: *id items shipping total state:text paymentId>payment
 session: *id activeOrderId>order?`, want: `
 order status=state amount=subTotalWithTax+shippingWithTax history=history_entry[[Created PaymentSettled  Packed Shipped]]
@@ -188,7 +190,7 @@ payment event of order status=state amount=amount counts=Settled
 refund event of payment status=state amount=total
 without channel
 without session`,
-			inMapping: []string{"fulfillment: {link: id -> order_fulfillments_fulfillment(fulfillmentId)}", `string(e.after.state).lowerAscii() in ["settled"`}},
+			inMapping: []string{`e.after.state == "Cancelled" ? null :`, "fulfillment: {link: id -> order_fulfillments_fulfillment(fulfillmentId)}", `string(e.after.state).lowerAscii() in ["settled"`}},
 		"Prisma, with enums and uuids": {tables: `
 Booking: *id:uuid bookingStatus:PENDING|CONFIRMED totalCents in:text
 Payment: *id:uuid bookingId:uuid>Booking status:NOT_PAID|SUCCEEDED|PARTIALLY_REFUNDED amount~due? amount~in~cents

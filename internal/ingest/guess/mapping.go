@@ -84,9 +84,13 @@ const after, before = "e.after", "e.before"
 
 func (m *mappingText) instance(n *Node) {
 	id, state, amount := scalar(idOf(n, after, n.Table.Key)), n.Status.expression(after), n.amountOf(after)
-	var from, opening, parent string
+	var from, opening, note, parent string
 	if n.Amount.Exists() { // then the old rows are there anyway
-		from, opening = scalar(n.Status.expression(before)), fmt.Sprintf("{%s: {data: {amount: %s}}}", ChangeAmount, inFlow(amount))
+		known := amount
+		if void := slices.DeleteFunc(slices.Sorted(maps.Keys(n.Amount.voidIn)), func(s string) bool { return !n.Amount.voidIn[s] }); len(void) > 0 {
+			known, note = fmt.Sprintf("%s ? null : dyn(%s)", isAmong(state, void), amount), "  # what was called off may have lost its amount"
+		}
+		from, opening = scalar(n.Status.expression(before)), fmt.Sprintf("{%s: {data: {amount: %s}}}%s", ChangeAmount, inFlow(known), note)
 	}
 	if n.Parent != nil {
 		owner, _ := m.ownerOf(n)
@@ -219,14 +223,18 @@ func (n *Node) counting(row string) []string {
 	if len(states) == 0 {
 		state, states = state+".lowerAscii()", []string{"settled", "paid", "succeeded", "captured", "completed", "shipped", "delivered"}
 	}
+	return append([]string{isAmong(state, states)}, n.present(row)...)
+}
+
+func isAmong(state string, states []string) string {
 	var quoted []string
 	for _, s := range states {
 		quoted = append(quoted, strconv.Quote(s))
 	}
 	if len(quoted) == 1 {
-		return append([]string{state + " == " + quoted[0]}, n.present(row)...)
+		return state + " == " + quoted[0]
 	}
-	return append([]string{state + " in [" + strings.Join(quoted, ", ") + "]"}, n.present(row)...)
+	return state + " in [" + strings.Join(quoted, ", ") + "]"
 }
 
 // expression returns the state of a row. A value that the lookup table gets later stands for itself.

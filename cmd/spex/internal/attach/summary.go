@@ -176,10 +176,11 @@ func (r *result) notes() []string {
 	for _, n := range r.unseen {
 		note("The status of %s is not checked, since no row of it was seen.", n.Table.Name)
 	}
+	var idle []string
 	doubtful := 0
 	for _, s := range r.specs {
 		if s.Changes == 0 && (s.Node.History == nil || len(s.Node.History.Lives) == 0) {
-			note("No row of %s came or changed its status, so each change will be a deviation: watch again with a longer --for, while the application is in use.", s.Node.Table.Name)
+			idle = append(idle, s.Node.Table.Name)
 		}
 		if rare := s.SeenOnce; len(rare) > 0 {
 			note("Of %s, these were seen only once, and are allowed although they may be faults: %s.", s.Node.Name,
@@ -195,6 +196,10 @@ func (r *result) notes() []string {
 		for _, text := range s.Notes {
 			note("Mining the rules of %s: %s.", s.Node.Name, text)
 		}
+	}
+	if len(idle) > 0 {
+		note("No row of %s came or changed its status, so each change there will be a deviation: watch again with a longer --for, while the application is in use.",
+			strings.Join(idle, ", "))
 	}
 	if doubtful > 0 {
 		note("The files have %s as comments.", cli.Plural(doubtful, "weaker rule"))
