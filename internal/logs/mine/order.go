@@ -2,6 +2,7 @@ package mine
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 )
@@ -171,8 +172,9 @@ func (s *sample) onlyFor(a *action) (found []*candidate) {
 		}
 		var kinds, literals []string
 		t := tally{seen: takers}
+		needed := beyondChance + int(math.Log(float64(len(s.actions)*len(s.meta)*len(could)))) // so many guesses are tried
 		for _, kind := range slices.Sorted(maps.Keys(could)) {
-			if expected := could[kind] * takers / chances; kind != "" && expected >= 2*beyondChance && did[kind] <= expected/nearlyShare {
+			if expected := could[kind] * takers / chances; kind != "" && expected >= needed && did[kind] <= expected/nearlyShare {
 				kinds, literals, t.broken = append(kinds, kind), append(literals, literal(f, kind)), t.broken+did[kind]
 			}
 		}
