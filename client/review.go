@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -116,6 +117,9 @@ func (c *Client) Acceptances(ctx context.Context, spec string, specVersion uint6
 				Code: codes.FailedPrecondition, Reason: typesv1.Reason_REASON_FEATURE_LEVEL, NotApplied: true,
 				Message: "the server is of a release that cannot list acceptances: upgrade it",
 			}
+		}
+		if n := len(page.GetAccepted()); n > 0 && proto.Equal(page.GetAccepted()[n-1].GetTransition(), req.AcceptancesAfter) {
+			return nil, &Error{Code: codes.Internal, Message: "the server has sent a page of acceptances twice: try another one", NotApplied: true}
 		}
 		if list = append(list, page.GetAccepted()...); !page.GetMore() || len(page.GetAccepted()) == 0 {
 			return list, nil

@@ -1,4 +1,3 @@
-# A first draft.
 name: draft
 model: specification
 transitions:

@@ -1,4 +1,3 @@
-# A second draft.
 name: draft
 model: specification
 transitions:
