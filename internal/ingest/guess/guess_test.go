@@ -284,3 +284,16 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 }
+
+func TestAColumnWithManyValuesIsNoStatus(t *testing.T) {
+	tables := "jobs: *id state:text"
+	for i := range maxStates + 1 {
+		tables += fmt.Sprintf("\n+ %d s%[1]d", i)
+	}
+	if _, err := planOf(tables, Options{}); err == nil || !strings.HasSuffix(err.Error(), "write --status jobs=COLUMN, or --status jobs=none") {
+		t.Errorf("got %v", err)
+	}
+	if _, err := planOf(tables, Options{Status: map[string]string{"": "state"}}); err != nil {
+		t.Error(err)
+	}
+}

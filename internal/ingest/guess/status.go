@@ -146,7 +146,7 @@ func (p *Plan) refineStatus(n *Node) error {
 	}
 	s := slices.MaxFunc(all, func(a, b *Status) int { return worth(a) - worth(b) })
 	if _, chosen := p.chosen[flagStatus][n.Table]; !chosen && distinct(s) > maxStates {
-		return fmt.Errorf("the column %s of %s has more than %d values, so it is hardly a status: write %s %[2]s=COLUMN, or %[4]s %[2]s=%s", s.Column, n.Table.Name, maxStates, flagStatus, None)
+		return fmt.Errorf("the column %s of %s has more than %d values, so it is hardly a status: write %s %[2]s=COLUMN, or %[4]s %[2]s=%[5]s", s.Column, n.Table.Name, maxStates, flagStatus, None)
 	}
 	n.Status, s.candidates, s.names = s, all, map[string]string{}
 	for _, other := range all {
