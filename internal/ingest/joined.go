@@ -67,10 +67,10 @@ func (p *Pipeline) skipUnlinked(now time.Time) {
 	if p.joiner == nil {
 		return
 	}
-	for _, row := range p.joiner.Unlinked.Take(now.Add(-join.LinkPatience)) {
+	p.joiner.Unlinked.Expire(now.Add(-join.LinkPatience), func(row *join.Waiting) {
 		p.count(func(c *Counts) { c.Bad++ })
 		p.logBad(row.Place, fmt.Errorf("for a minute, %w. Its step comes when its keys are filled; if that is rightly never, say so in once", row.Why))
-	}
+	})
 }
 
 // isAside reports whether a request has only a past or links, so that nothing is left unchecked if its instance is unknown.

@@ -161,20 +161,26 @@ func (c *commit) became(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]
 		c.said = map[uint64]bool{}
 	}
 	c.said[key] = true
-	facts, err := m.Facts(f, n.After, c.now())
-	if errors.Is(err, mapping.ErrNoInstance) {
-		c.Unlinked.note(key, t.Name+", "+t.Describe(n.After), err)
-		return nil, nil
+	facts, why := m.Facts(f, n.After, c.now())
+	unlinked := errors.Is(why, mapping.ErrNoInstance)
+	if !unlinked {
+		if c.Unlinked.forget(key); why != nil || len(facts) == 0 {
+			return nil, why
+		}
 	}
-	if c.Unlinked.forget(key); err != nil || len(facts) == 0 {
-		return nil, err
-	}
+	var held []*request
+	var earlier error // it was counted in its time
 	if n.Known && n.Before != "" {
-		held, _ := m.Facts(f, n.Before, c.then()) // it was counted in its time
-		facts = slices.DeleteFunc(facts, func(step *request) bool {
-			return slices.ContainsFunc(held, func(was *request) bool { return mapping.Same(was, step) })
-		})
+		held, earlier = m.Facts(f, n.Before, c.then())
 	}
+	if unlinked && len(held) == 0 && !errors.Is(earlier, mapping.ErrNoInstance) {
+		if late := c.Unlinked.note(key, t.Name+", "+t.Describe(n.After), why); late != nil {
+			return nil, fmt.Errorf("too many rows wait for their keys, and the oldest is given up: %s: %w", late.Place, late.Why)
+		}
+	}
+	facts = slices.DeleteFunc(facts, func(step *request) bool {
+		return slices.ContainsFunc(held, func(was *request) bool { return mapping.Same(was, step) })
+	})
 	for _, step := range facts {
 		if f.Kind == mapping.Once {
 			step.Once, step.EventTime = &typesv1.Once{Key: key, Fresh: n.Known}, cmp.Or(step.EventTime, timestamppb.New(c.record.Time))

@@ -150,7 +150,11 @@ type recorder struct {
 }
 
 func (o *recorder) Map(_ context.Context, f func(*mapping.Mapper)) { f(o.mapper) }
-func (o *recorder) Mark(func())                                    { o.marks++ }
+
+func (o *recorder) Mark(stored func()) {
+	o.marks++
+	stored()
+}
 
 func (o *recorder) Take(_ context.Context, r *source.Record, f func(*mapping.Mapper) ([]*request, error)) error {
 	steps, err := f(o.mapper)
@@ -407,22 +411,37 @@ func TestWithoutTheOldRowSpexDecides(t *testing.T) {
 	}
 }
 
-func TestRowsThatLeadNowhereAreNamed(t *testing.T) {
+func TestRowsThatLeadNowhereAreNamedBeforeTheyAreConfirmed(t *testing.T) {
 	r := newRig(t, shop)
 	r.must(r.joiner.Load(t.Context(), r.world, nil))
-	r.begin()
-	r.set("parcels", 1, row{"status": "done"})
-	r.set("parcels", 2, row{"status": "done"})
-	r.set("parcels", 3, row{"status": "open"})
-	r.begin()
-	r.set("links", 0, row{"order_id": 9, "parcel_id": 1})
-	r.deliver()
-	r.deliver()
-	if early := r.joiner.Unlinked.Take(time.Now().Add(-LinkPatience)); len(early) > 0 {
-		t.Errorf("no patience with %v", early)
+	confirmed := uint64(0)
+	commit := func(write func(), want uint64) {
+		t.Helper()
+		r.begin()
+		write()
+		r.deliver()
+		lsn := r.lsn
+		if r.joiner.Mark(func() { confirmed = lsn }); confirmed != want {
+			t.Errorf("after commit %d, %d is confirmed, want %d", lsn, confirmed, want)
+		}
 	}
-	if late := r.joiner.Unlinked.Take(time.Now().Add(time.Second)); len(late) != 1 || late[0].Place != "parcels, id=2" || !slices.Equal(r.take(), []string{"o9 ship 1"}) {
-		t.Errorf("%v", late)
+	commit(func() { r.set("parcels", 3, row{"status": "open"}) }, 1)
+	commit(func() { r.set("parcels", 1, row{"status": "done"}) }, 1)
+	commit(func() { r.set("parcels", 2, row{"status": "done"}) }, 1)
+	commit(func() { r.set("links", 0, row{"order_id": 9, "parcel_id": 1}) }, 2)
+	commit(func() { r.set("links", 0, nil) }, 2) // its step is taken
+	var late []string
+	note := func(w *Waiting) { late = append(late, w.Place) }
+	if r.joiner.Unlinked.Expire(time.Now().Add(-LinkPatience), note); len(late) > 0 {
+		t.Errorf("no patience with %v", late)
+	}
+	if r.joiner.Unlinked.Expire(time.Now().Add(time.Second), note); !slices.Equal(late, []string{"parcels, id=2"}) || confirmed != 5 {
+		t.Errorf("%v are late, and %d is confirmed", late, confirmed)
+	}
+	commit(func() { r.set("parcels", 2, row{"status": "done"}) }, 6) // it was named once
+	commit(func() { r.set("links", 1, row{"order_id": 8, "parcel_id": 2}) }, 7)
+	if got := r.take(); !slices.Equal(got, []string{"o9 ship 1", "o8 ship 2"}) {
+		t.Error(got)
 	}
 }
 

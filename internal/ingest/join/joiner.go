@@ -22,7 +22,7 @@ type Output interface {
 	Add(ctx context.Context, at source.Place, step *request) error
 	// Skip counts something as not checked.
 	Skip(place string, why error) error
-	// Mark is that of source.Sink.
+	// Mark is that of source.Sink, and may be called concurrently.
 	Mark(stored func())
 }
 
@@ -49,7 +49,7 @@ func New(m *mapping.Mapping, out Output, log *slog.Logger) *Joiner {
 	if len(plan) == 0 {
 		return nil
 	}
-	return &Joiner{mapping: m, out: out, log: log, plan: plan, spillBytes: rows.SpillBytes}
+	return &Joiner{mapping: m, out: out, log: log, plan: plan, spillBytes: rows.SpillBytes, Unlinked: Unlinked{pass: out.Mark}}
 }
 
 // Close deletes the copies. It may be called again.
@@ -60,6 +60,7 @@ func (j *Joiner) Close() {
 	if j.copies != nil {
 		j.copies.Close()
 	}
+	j.Unlinked.reset()
 	j.copies, j.open, j.past = nil, nil, nil
 }
 
@@ -116,10 +117,13 @@ func (j *Joiner) Put(ctx context.Context, r source.Record) error {
 
 // Mark is that of source.Sink. Only the changes before a snapshot tell which pasts are owed, so they are confirmed after those.
 func (j *Joiner) Mark(stored func()) {
-	if j.past != nil && !j.past.caughtUp {
-		j.past.mark = stored
-	} else {
+	switch {
+	case j.past == nil:
+		j.Unlinked.mark(stored)
+	case j.past.caughtUp:
 		j.out.Mark(stored)
+	default:
+		j.past.mark = stored
 	}
 }
 
