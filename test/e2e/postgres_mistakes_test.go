@@ -61,8 +61,8 @@ func (d *database) wantHistories(want string) {
 func TestPostgresBadRowsAreNotDeleted(t *testing.T) {
 	d := startDatabase(t)
 	d.setUpOrders(map[string]string{
-		"typo.yaml": "{spec: order, id: e.after.ref, state: e.after.state}",
-		"when.yaml": "{spec: order, id: e.after.ref, state: e.after.status, when: e.after.amuont > 0}",
+		"typo.yaml": "{spec: order, id: e.after.ref, state: e.after.status.name}",
+		"when.yaml": "{spec: order, id: e.after.ref, state: e.after.status, when: e.after.amount.net > 0}",
 		"good.yaml": "{spec: order, id: e.after.ref, state: e.after.status}",
 	})
 	const all = "map[1:[unpaid] 2:[unpaid] 3:[unpaid]]"
