@@ -261,6 +261,7 @@ func apiRules() map[string]requestRules {
 			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil, "run": nil,
 				"waits_for":  {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"gap_reason": {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
+				"unread":     {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"source":     {{"empty", "", invalid}, {"long", text(spec.MaxSourceBytes + 1), limit}},
 				"specs":      {{"two", []string{"a", "b"}, fine}, {"empty", []string{""}, invalid}, {"many", slices.Repeat([]string{"a"}, maxSourceSpecs+1), limit}}},
 		},
