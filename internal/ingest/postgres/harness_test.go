@@ -76,6 +76,8 @@ type fixture struct {
 	name, url string
 	config    Config
 	readOnly  bool
+	// unhurried leaves it to the stream to notice a migration.
+	unhurried bool
 	seeds     []uint32
 	needs     []source.Need
 	silence   time.Duration
@@ -182,6 +184,9 @@ func (f *fixture) start() *run {
 		Log: slog.New(slog.NewTextHandler(f.spex, nil))})
 	must(f.T, err)
 	src.(*reader).tuning = tuning{poll: 20 * time.Millisecond, recheck: 500 * time.Millisecond, silence: cmp.Or(f.silence, time.Minute), pages: 2, warnAt: 8 << 20}
+	if src.(*reader).tend = 100 * time.Millisecond; f.unhurried {
+		src.(*reader).tend, src.(*reader).recheck = time.Hour, time.Hour
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &run{cancel: cancel, done: make(chan struct{})}
 	go func() {

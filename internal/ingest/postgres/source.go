@@ -23,6 +23,8 @@ type tuning struct {
 	poll time.Duration
 	// recheck is the time between two checks of the catalog while the source runs.
 	recheck time.Duration
+	// tend is the time between two looks at the outline, and two updates of the memo.
+	tend time.Duration
 	// save is the time until the progress of a snapshot is first saved. It doubles five times.
 	save time.Duration
 	// silence is how long a connection may carry nothing while the server has no work for it.
@@ -77,7 +79,8 @@ func newReader(c Config, name string, getenv func(string) string) (*reader, erro
 	if err != nil {
 		return nil, err
 	}
-	return &reader{Config: c, url: url, tuning: tuning{poll: time.Second, recheck: time.Minute, save: time.Second, silence: answerTime, pages: 64, warnAt: 1 << 30}}, nil
+	return &reader{Config: c, url: url, tuning: tuning{poll: time.Second, recheck: time.Minute, tend: 5 * time.Second,
+		save: time.Second, silence: answerTime, pages: 64, warnAt: 1 << 30}}, nil
 }
 
 // Resync implements source.Resyncer.

@@ -19,10 +19,10 @@ type lookout struct {
 	seen pglogrepl.LSN
 }
 
-// tend keeps the memo of a session up to date. It ends with an error.
-func (s *session) tend(ctx context.Context) error {
+// tendMemo keeps the memo of a session up to date. It ends with an error.
+func (s *session) tendMemo(ctx context.Context) error {
 	for {
-		if err := signal.Sleep(ctx, 5*s.poll); err != nil {
+		if err := signal.Sleep(ctx, s.tend); err != nil {
 			return err
 		}
 		if s.keeper == nil && s.remembers() {

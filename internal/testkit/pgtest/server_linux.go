@@ -64,11 +64,15 @@ func New(settings ...string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	const access = "host all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n"
-	if err = s.run("initdb", "-D", "data", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale", "C", "--no-sync"); err == nil {
-		err = os.WriteFile(filepath.Join(s.dir, "data", "pg_hba.conf"), []byte(access), 0o600)
+	return s.started(s.initialise())
+}
+
+func (s *Server) initialise() error {
+	const access = "local all postgres trust\nhost all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n"
+	if err := s.run("initdb", "-D", "data", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale", "C", "--no-sync"); err != nil {
+		return err
 	}
-	return s.started(err)
+	return os.WriteFile(filepath.Join(s.dir, "data", "pg_hba.conf"), []byte(access), 0o600)
 }
 
 // Standby starts a physical standby of s, which has the slot "standby" there.
