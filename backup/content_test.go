@@ -228,3 +228,16 @@ func TestAnOlderClusterTakesNoNewerBackup(t *testing.T) {
 		t.Errorf("got %v, and the restore %v", err, older.catalog.Restored())
 	}
 }
+
+func TestMemosOfSourcesAreRestored(t *testing.T) {
+	old := newMachines(t, 1, start)
+	old.introduce("order", false)
+	memo := &statev1.SourceMemo{Namespace: "default", Source: "shop", Key: "db", Specs: []string{"order"}, Revision: 1, Content: []byte("a")}
+	old.must(0, &statev1.Command{Kind: &statev1.Command_SetMemo{SetMemo: memo}})
+	dir := Dir(t.TempDir())
+	next := newMachines(t, 1, start)
+	mustRestore(t, next, dir, take(t, old, dir), RestoreOptions{})
+	if got := next.catalog.Memos("default", "shop"); len(got) != 1 || string(got[0].Content) != "a" {
+		t.Errorf("the memos are %v", got)
+	}
+}

@@ -56,7 +56,9 @@ func (m *Mapping) StepOfGone(in *spexv1.Instance, gone source.Gone) *spexv1.Tran
 	var end *typesv1.Position
 	for _, at := range in.Positions {
 		i := slices.IndexFunc(gone.Before, func(p source.Position) bool { return m.SourceOf(p.Stream) == at.Source })
-		if i < 0 && strings.HasPrefix(at.Source, m.SourceOf("")) && strings.HasSuffix(at.Source, source.OfRows) {
+		// The newest position comes last.
+		stream, own := strings.CutPrefix(at.Source, m.SourceOf(""))
+		if i < 0 && own && (strings.HasSuffix(stream, source.OfRows) || end == nil && gone.Former != nil && gone.Former(stream)) {
 			continue
 		} else if i < 0 {
 			return nil

@@ -25,6 +25,9 @@ func TestWhatBecomesOfGoneEntities(t *testing.T) {
 		{"with one", "forget", rows + "}", true, []*typesv1.Position{at("m/t", 5, 2<<8)}, ""},
 		{"reported by a program", "forget", rows + "}", true, nil, ""},
 		{"also of another table", "forget", rows + "}", true, append(stale, at("m/u", 1, 0)), ""},
+		{"of another database before", "forget", rows + "}", true, []*typesv1.Position{at("m/former", 9, 0), stale[0]}, "forget"},
+		{"of another database since", "forget", rows + "}", true, []*typesv1.Position{stale[0], at("m/former", 9, 0)}, ""},
+		{"only of another database", "forget", rows + "}", true, []*typesv1.Position{at("m/former", 9, 0)}, ""},
 		{"deletions are skipped", "skip", rows + "}", false, stale, ""},
 		{"truncated with an action", "{action: drop}", rows + "}", false, stale, "drop>"},
 		{"no action is judged after a gap", "{action: drop}", rows + "}", true, stale, "forget"},
@@ -39,7 +42,7 @@ func TestWhatBecomesOfGoneEntities(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		gone := source.Gone{Before: []source.Position{{Stream: "t", Offset: 5, Index: 2}}, Gap: c.gap}
+		gone := source.Gone{Before: []source.Position{{Stream: "t", Offset: 5, Index: 2}}, Gap: c.gap, Former: func(stream string) bool { return stream == "former" }}
 		swept, _ := m.Swept("job", gone)
 		got := ""
 		switch step := m.StepOfGone(&spexv1.Instance{Spec: "job", State: "open", Positions: c.positions}, gone); {

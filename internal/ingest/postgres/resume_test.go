@@ -207,7 +207,6 @@ func TestTheOldSlotAfterAFailbackIsAGap(t *testing.T) {
 			p.settle()
 			p.sql("update t set state = 'c' where id = 1")
 			p.wantHistories("map[1:~a ~b c 2:~a 3:~a]")
-			t.Log(r.now().GapReason)
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -220,6 +221,10 @@ func (s *session) sweep(ctx context.Context, gone source.Gone) (int, error) {
 	inventory, ok := s.sink.(source.Inventory)
 	if !ok {
 		return 0, nil
+	}
+	// Such are those of a database that was dumped and restored, and of a table that has left the mapping.
+	gone.Former = func(stream string) bool {
+		return strings.HasPrefix(stream, "pg:") && !slices.ContainsFunc(s.tables, func(t *table) bool { return s.streamOf(t) == stream })
 	}
 	n, err := inventory.Sweep(ctx, gone)
 	return n, ofSink(ctx, err)

@@ -128,12 +128,12 @@ func (f *follower) receive(ctx context.Context) error {
 			}
 		case *pgproto3.ErrorResponse:
 			if m.Code == codeUndefined {
-				return f.unpublished()
+				return f.unpublished(ctx)
 			}
 			return streamError{pgconn.ErrorResponseToPgError(m)}
 		case *pgproto3.NoticeResponse:
 			if m.Routine == "LoadPublications" { // from version 18 on, the server skips such changes with a warning
-				return f.unpublished()
+				return f.unpublished(ctx)
 			}
 		case *pgproto3.CopyDone, *pgproto3.CommandComplete:
 			return errors.New("the server shuts down")
@@ -142,7 +142,10 @@ func (f *follower) receive(ctx context.Context) error {
 	return nil
 }
 
-func (f *follower) unpublished() error {
+func (f *follower) unpublished(ctx context.Context) error {
+	if err := f.lookOut(ctx, anyCommit); err != nil {
+		return err
+	}
 	return fatal{fmt.Errorf("slot %s has changes from a time without publication %s: run 'spex ingest drop-slot', and start again", f.slot, f.Publication)}
 }
 

@@ -12,6 +12,9 @@ import (
 	"github.com/spexio/spex/internal/sys/signal"
 )
 
+// anyCommit is past all commits.
+const anyCommit = 1<<64 - 1
+
 // lookout is the state of a session's looks at the outline.
 type lookout struct {
 	mu sync.Mutex // guards seen, and is held during a look
@@ -28,7 +31,7 @@ func (s *session) tendMemo(ctx context.Context) error {
 		if s.keeper == nil && s.remembers() {
 			return errors.New("starting anew, since Spex can remember the database now")
 		}
-		if err := s.lookOut(ctx, 1<<64-1); err != nil {
+		if err := s.lookOut(ctx, anyCommit); err != nil {
 			if h, ok := errors.AsType[hidden](err); ok {
 				s.awaitSlot(ctx, h.before)
 			}

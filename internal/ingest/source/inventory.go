@@ -25,6 +25,8 @@ type Gone struct {
 	Before []Position
 	// Tables has the names of their tables, without schemas. It is nil for all tables.
 	Tables []string
+	// Former, if set, finds the streams that these may have taken the place of. Such a one does not keep an entity that has gone on here.
+	Former func(stream string) bool
 	// Gap is set if nobody knows in which state the entities were deleted. Then nothing is judged.
 	Gap bool
 }
