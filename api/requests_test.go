@@ -268,7 +268,7 @@ func apiRules() map[string]requestRules {
 		"SetMemo": {
 			&spexv1.SetMemoRequest{Source: "s", Specs: []string{"a"}, Memo: &spexv1.Memo{Key: "k"}},
 			func(m proto.Message) error { return CheckSetMemo(m.(*spexv1.SetMemoRequest)) },
-			map[string][]fieldValue{"namespace": namespaces, "source": {{"empty", "", invalid}}, "specs": {{"none", []string{}, invalid}},
+			map[string][]fieldValue{"namespace": namespaces, "source": {{"empty", "", invalid}}, "specs": {{"empty", []string{""}, invalid}},
 				"memo": {{"no key", &spexv1.Memo{}, invalid}, {"large", &spexv1.Memo{Key: "k", Content: make([]byte, MaxMemoBytes+1)}, limit}}},
 		},
 		"ListMemos": {

@@ -49,9 +49,9 @@ type hidden struct {
 	before pglogrepl.LSN
 }
 
-// awaitSlot gives the changes before an LSN the time to be judged. The decoder stops by itself where that would go wrong.
+// awaitSlot gives the changes before an LSN some time to be judged. The decoder stops by itself where that would go wrong.
 func (s *session) awaitSlot(ctx context.Context, lsn pglogrepl.LSN) {
-	for {
+	for began := time.Now(); time.Since(began) < s.recheck; {
 		slots, err := s.slots(ctx, s.db)
 		if err != nil || len(slots) == 0 || slots[0].Name != s.Slot || pglogrepl.LSN(slots[0].Confirmed) >= lsn || signal.Sleep(ctx, s.poll) != nil {
 			return
