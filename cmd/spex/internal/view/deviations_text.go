@@ -42,7 +42,9 @@ func DrawDeviations(w io.Writer, p cli.Painter, resp *spexv1.ListDeviationsRespo
 	}
 	spots := resp.GetBlindSpots()
 	if resp.GetSummary().GetNothingChecked() { // the last line says so, and only a source can say why
-		spots = slices.DeleteFunc(slices.Clone(spots), func(b *spexv1.BlindSpot) bool { return b.GetKind() != triage.SourceBehind && b.GetKind() != triage.SourceLost })
+		spots = slices.DeleteFunc(slices.Clone(spots), func(b *spexv1.BlindSpot) bool {
+			return b.GetKind() != triage.SourceBehind && b.GetKind() != triage.SourceLost
+		})
 	}
 	if len(spots) > 0 {
 		t := cli.NewTable("NOT CHECKED")
