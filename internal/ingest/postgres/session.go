@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // A session is the work of a source between two outages of the database.
@@ -204,8 +205,19 @@ func (s *session) catchUp(ctx context.Context, sp span) error {
 	if err != nil {
 		return err
 	}
-	defer hangUp(conn)
+	defer s.letGo(ctx, conn)
 	return s.follow(ctx, conn, sp)
+}
+
+// letGo hangs up, and waits until the server has freed the slot that the connection has read.
+func (s *session) letGo(ctx context.Context, conn *pgconn.PgConn) {
+	hangUp(conn)
+	for began := time.Now(); time.Since(began) < answerTime && ctx.Err() == nil; {
+		held, err := query[struct{}](ctx, s.db, "select from pg_replication_slots where active_pid = $1", conn.PID())
+		if err != nil || len(held) == 0 || signal.Sleep(ctx, 10*time.Millisecond) != nil {
+			return // what follows finds out the rest
+		}
+	}
 }
 
 // sweepGap reports the rows that were deleted in a gap: every other has a later record by now.

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
-
-	"github.com/spexio/spex/internal/sys/signal"
 )
 
 // recurs reports whether a slot has a transaction that was read before. It has not if the database went back together with the slot,
@@ -25,14 +22,8 @@ func (s *session) recurs(ctx context.Context, slot string, w witness) (bool, err
 		return false, err
 	}
 	next, err := nextCommit(ctx, conn, w.LSN)
-	if hangUp(conn); err != nil {
+	if s.letGo(ctx, conn); err != nil {
 		return false, fmt.Errorf("read slot %s: %w", slot, err)
-	}
-	for began := time.Now(); time.Since(began) < answerTime; { // the server needs a moment to let go of the slot
-		held, err := query[struct{}](ctx, s.db, "select from pg_replication_slots where slot_name = $1 and active_pid = $2", slot, conn.PID())
-		if err != nil || len(held) == 0 || signal.Sleep(ctx, 10*time.Millisecond) != nil {
-			break // what follows finds out the rest
-		}
 	}
 	return next == w, nil
 }
